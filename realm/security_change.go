@@ -89,3 +89,9 @@ func RemovedUsers(old, next *Realm) (names []string) {
 	}
 	return names
 }
+
+// WithPassword is the detail of a plan's change that removes a user who has a password.
+const WithPassword = "its password goes with it"
+
+// UserPath returns the path of the [Change] of a user.
+func UserPath(name string) string { return byName("security.users", name) }

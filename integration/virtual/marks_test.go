@@ -29,6 +29,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpapi"
 	"github.com/perdure/perdure/integration/harness"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
 )
@@ -106,6 +107,7 @@ func TestNoAnswerHasContent(t *testing.T) {
 	objects := []object{
 		{"secret", ""}, {"secret", "stuck"}, {"secret", "latest"}, {"secret", "seats"}, {"failed", ""}, {"perdure.dead-letters.main", ""}, {"full", "all"},
 		{"amqp.v", "orders"}, {"amqp.replies", ""}, {"amqp.replies", "tap"}, {"amqp.replies", exclusive.Name}, {"amqp.replies", h.durableOf(exclusive.Name)},
+		{"amqp.replies", deadletter.DelayedName},
 	}
 
 	readers := []string{"Browse", "ListDurables", "DeadLetters", "admin /api/v1/stores/{store}/durables", "admin /api/v1/amqp/messages"}
@@ -118,12 +120,16 @@ func TestNoAnswerHasContent(t *testing.T) {
 			t.Errorf("the administrator finds no mark with %s, so the test would miss one", name)
 		}
 	}
-	for _, user := range append(slices.Sorted(maps.Keys(outsiders)), "") {
-		for _, where := range h.findMarks(user, calls, objects) {
-			t.Errorf("user %q gets a mark: %s", user, where)
+	h.tapReplies(exclusive.Name)
+	for _, deleting := range []bool{false, true} { // a deleted durable would show nothing
+		some := maps.Clone(calls)
+		maps.DeleteFunc(some, func(name string, _ call) bool { return deletes.MatchString(name) != deleting })
+		for _, user := range append(slices.Sorted(maps.Keys(outsiders)), "") {
+			for _, where := range h.findMarks(user, some, objects) {
+				t.Errorf("user %q gets a mark: %s", user, where)
+			}
 		}
 	}
-	h.tapReplies(exclusive.Name)
 	for _, file := range []string{n.Log, filepath.Join(n.Data, "audit.log")} {
 		text, err := os.ReadFile(file)
 		h.must(err)
@@ -180,7 +186,7 @@ func (h *host) channelOf(user, virtualHost string) *amqp.Channel {
 func (h *host) queueMarks() amqp.Queue {
 	publish := func(ch *amqp.Channel, exchange, key string) {
 		confirmation, err := ch.PublishWithDeferredConfirm(exchange, key, false, false,
-			amqp.Publishing{Body: []byte(mark), Headers: amqp.Table{"header": mark}, MessageId: mark})
+			amqp.Publishing{Body: []byte(mark), Headers: amqp.Table{"header": mark, "x-delay": 86_400_000}, MessageId: mark})
 		h.must(err)
 		confirmation.Wait()
 	}
@@ -203,6 +209,9 @@ func (h *host) queueMarks() amqp.Queue {
 	h.must(err)
 	h.must(errorOf(ask(h.ctx, "PUT", "http://root:"+narrowPassword+"@"+h.node.HTTP+"/v1/endpoints/amqp.replies/durables/tap", `{"kind": "shared"}`)))
 	publish(ch, "", exclusive.Name)
+	h.must(ch.ExchangeDeclare("later", "x-delayed-message", true, false, false, false, amqp.Table{"x-delayed-type": "fanout"}))
+	h.must(ch.QueueBind(exclusive.Name, "", "later", false, nil))
+	publish(ch, "later", "")
 	return exclusive
 }
 
@@ -222,6 +231,13 @@ func (h *host) tapReplies(exclusive string) {
 	h.must(errorOf(h.channelOf("shop", "replies").QueueDeclare("ordinary", true, false, false, false, nil)))
 	shop := h.fleet.Client(client.WithCredentials(client.Password("shop", narrowPassword)))
 	h.must(errorOf(shop.Subscribe(h.ctx, "amqp.replies", client.Durable("ordinary"))))
+	for _, name := range []string{exclusive, "tap"} {
+		_, err := ask(h.ctx, "PATCH", "http://shop:"+narrowPassword+"@"+h.node.HTTP+"/v1/endpoints/amqp.replies/durables/"+name,
+			`{"rules": {"spare_held": true, "message_ttl": "1s"}, "allow_delete": true}`)
+		if !strings.HasPrefix(fmt.Sprint(err), "403") {
+			h.t.Errorf("a change of %s by shop gets %v", name, err)
+		}
+	}
 	for _, name := range []string{"own", "ordinary"} {
 		if _, err := shop.Subscribe(h.ctx, "amqp.replies", client.Durable(name), client.Match("{}")); err == nil {
 			h.t.Errorf("shop creates the durable %s, which gets all messages", name)
@@ -278,6 +294,7 @@ func (h *host) findMarks(user string, calls map[string]call, objects []object) (
 }
 
 var (
+	deletes   = regexp.MustCompile(`(?i)delete|unsubscribe`)
 	variable  = regexp.MustCompile(`\$[A-Z]+`)
 	pathNames = regexp.MustCompile(`\{\w+\}`)
 )

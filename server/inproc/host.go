@@ -223,8 +223,14 @@ func unauthenticated(format string, args ...any) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_UNAUTHENTICATED, format, args...)
 }
 
-// PasswordHash returns the hash of a user's password in this server's view, or "". A gateway must not pass it on.
-func (h *Host) PasswordHash(user string) string { return h.realm.View().Users[user] }
+// PasswordHashes returns those of a user's password, and of its previous one while that is valid. Each may be empty. A gateway must not pass them on.
+func (h *Host) PasswordHashes(user string) (present, old string) {
+	v := h.realm.View()
+	if previous := v.OldPasswords[user]; previous.Until > time.Now().UnixNano() {
+		old = previous.Hash
+	}
+	return v.Users[user], old
+}
 
 // Still returns an error if a user must log in again.
 func (h *Host) Still(who access.Principal) error { return h.guard.Access.Still(who) }

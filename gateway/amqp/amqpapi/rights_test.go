@@ -339,3 +339,25 @@ func TestGrantsFromBeforeAVirtualHostDoNotOpenIt(t *testing.T) {
 		}
 	})
 }
+
+func TestAToolDoesNotUndoARotation(t *testing.T) {
+	onProvisioned(t, 1, func(t *testing.T, tools []tool) {
+		n := tools[0]
+		n.expect("PUT /users/shop", `{"password":"the old one","tags":""}`, 201)
+		must(0, n.Connect(client.WithCredentials(client.Password("root", rootPassword))).Admin().RotatePassword(t.Context(), "shop", "the new one", time.Hour))
+		n.expect("PUT /users/shop", `{"password":"the old one","tags":""}`, 409, "send the new one")
+		n.expect("PUT /users/shop", `{"password":"the new one","tags":""}`, 204)
+		for _, password := range []string{"the old one", "the new one"} {
+			n.loggedIn("shop", password).expect("GET /whoami", "", 200)
+		}
+	})
+}
+
+func TestBackupShowsAsAdministrator(t *testing.T) {
+	onProvisioned(t, 1, func(_ *testing.T, tools []tool) {
+		n, root := tools[0], client.WithCredentials(client.Password("root", rootPassword))
+		n.Apply(string(n.realm().Document)+"    - {name: saver, allow: [{may: [backup]}]}\n", root)
+		n.shows("/users/saver?columns=tags", `{"tags":["administrator"]}`)
+		n.changesNothing("PUT /users/saver", `{"tags":"monitoring"}`, 409, "backup")
+	})
+}

@@ -71,6 +71,8 @@ func putUser(c *call) (any, error) {
 	}
 	return c.provision("user.set", given.Name, func() (any, error) {
 		had, err := c.user()
+		present, old := c.host.PasswordHashes(given.Name)
+		unchanged := present != "" && given.Matches(present) // a new hash would end the connections of the user
 		switch {
 		case err != nil:
 			return nil, err
@@ -80,23 +82,20 @@ func putUser(c *call) (any, error) {
 			return nil, invalidf("nothing was changed: RabbitMQ confines guest to its own machine, and Perdure cannot; choose another name")
 		case had != nil && had.Password && !given.HasPassword() && given.Name == c.who.Name:
 			return nil, refusef(http.StatusConflict, "nothing was changed: the request would remove your own password; give a password")
+		case !unchanged && old != "" && given.Matches(old):
+			return nil, refusef(http.StatusConflict, "nothing was changed: that is the old password of user %q, which is being rotated; send the new one", given.Name)
 		}
 		if err := c.edit(func(r *realm.Realm) error { return rabbit.PutUser(r.Security, given.Name, tags) }); err != nil {
 			return nil, err
 		}
-		if !given.HasPassword() {
-			return putStatus(had != nil), c.removePassword(had)
+		switch {
+		case !given.HasPassword():
+			err = c.removePassword(had)
+		case !unchanged:
+			err = httpjson.Doubtful(c.own.Admin().ImportUser(c.ctx, client.UserHash{Name: given.Name, Hash: given.Hash()}))
 		}
-		return putStatus(had != nil), c.setPassword(given)
+		return putStatus(had != nil), err
 	})
-}
-
-// setPassword keeps the hash of an unchanged password. A new hash would end the connections of the user.
-func (c *call) setPassword(u *rabbit.User) error {
-	if hash := c.host.PasswordHash(u.Name); hash != "" && u.Matches(hash) {
-		return nil
-	}
-	return httpjson.Doubtful(c.own.Admin().ImportUser(c.ctx, client.UserHash{Name: u.Name, Hash: u.Hash()}))
 }
 
 // removePassword takes a user that may be nil.

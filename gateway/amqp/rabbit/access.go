@@ -135,7 +135,7 @@ func (a *Access) addUser(r *realm.Realm, u *User, stored string) {
 		return
 	case foreign && len(changes) > 0:
 		a.Lacking = append(a.Lacking[:others], Omission{
-			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with a password of its own, which would gain or lose permissions",
+			Kind: "user", Name: u.Name, Why: "the realm has a user of that name with another password, so that user keeps the permissions that it has",
 			Do: "rename one of them; or, if both are the same, change the permissions with perdure realm edit",
 		})
 		return

@@ -55,7 +55,7 @@ func TagsOf(s *realm.Security, who realm.Subject) []string {
 
 // powerOf returns a permission of a user for which the tag administrator stands.
 func powerOf(s *realm.Security, who realm.Subject) (_ realm.Permission, ok bool) {
-	for _, p := range [...]realm.Permission{realm.MayWriteRealm, realm.MayAdminister} {
+	for _, p := range [...]realm.Permission{realm.MayWriteRealm, realm.MayAdminister, realm.MayBackup} {
 		if s.AllowsSomewhere(who, p) {
 			return p, true
 		}
@@ -88,7 +88,7 @@ func PutUser(s *realm.Security, name string, tags []string) error {
 	power, administers := powerOf(s, who)
 	removes := slices.ContainsFunc(had, func(tag string) bool { return !slices.Contains(tags, tag) })
 	if administers && removes && !slices.Contains(tags, "administrator") {
-		return conflictf("user %q has %v, and so needs the tag administrator", name, power)
+		return conflictf("user %q would keep %v, for which the tag administrator stands", name, power)
 	}
 	u := userIn(s, name)
 	if !slices.Equal(had, tags) {

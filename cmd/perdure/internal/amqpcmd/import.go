@@ -274,7 +274,7 @@ func (plan *importPlan) incomplete() error {
 		plan.waiting = append(plan.waiting, "a new limit of bytes can drop the moved backlog of "+cli.CountOf(len(plan.byteLimits), "queue")+"; see the notes")
 	}
 	if len(kinds) > 0 {
-		return cli.Incomplete("the import leaves out what changes the flow of messages", append([]string{counted(kinds)}, plan.waiting...))
+		return cli.Incomplete("the import leaves out what changes the flow of messages or the rights of users", append([]string{counted(kinds)}, plan.waiting...))
 	}
 	if !plan.Applied {
 		return cli.Incomplete("the plan needs attention", plan.waiting)

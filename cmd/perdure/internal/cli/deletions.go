@@ -58,14 +58,18 @@ type Deletion struct {
 
 // WouldDelete is the error of a definition that was not applied, because it would delete messages.
 type WouldDelete struct {
-	File    string
-	Deletes []Deletion
+	File      string
+	Deletes   []Deletion
+	Passwords int // that it would delete too
 }
 
 func (e *WouldDelete) Error() string {
 	what := "would delete messages"
 	if e.unknown() {
 		what = "may delete messages"
+	}
+	if e.Passwords > 0 {
+		what += " and " + CountOf(e.Passwords, "password")
 	}
 	return fmt.Sprintf("%s %s, so nothing was applied; add the missing parts to the definition, or give --allow-delete", e.File, what)
 }

@@ -80,6 +80,9 @@ func (o *Impact) refusal(file string) error {
 		if h, deletes := o.holds[c.Path]; deletes && h.Any() {
 			e.Deletes = append(e.Deletes, cli.Deletion{Path: c.Path, HeldMessages: h})
 		}
+		if c.Detail == realm.WithPassword {
+			e.Passwords++
+		}
 	}
 	if len(e.Deletes) == 0 {
 		return nil

@@ -141,13 +141,16 @@ func (c queueCall) decide(ctx context.Context, request any) error {
 		if err := c.use(ctx, &m.Durable); err != nil {
 			return err
 		}
-		return c.permitReading(ctx, m.GetDurable(), c.lookUp)
+		return c.permitUse(ctx, m.GetDurable(), c.lookUp)
 	case *perdurepb.SubscribeRequest:
 		return c.open(ctx, m.GetOpen())
 	case *perdurepb.SubscribeOpen:
 		return c.ensure(ctx, m)
 	case *perdurepb.ChangeDurableRequest:
-		return c.change(ctx, m)
+		if err := c.change(ctx, m); err != nil {
+			return err
+		}
+		return c.permitUse(ctx, m.GetDurable(), c.lookUp)
 	case *perdurepb.DeleteDurableRequest:
 		return c.delete(ctx, m.GetDurable(), 0)
 	case *perdurepb.DeleteIdleDurableRequest:
@@ -212,7 +215,7 @@ func (c queueCall) browse(ctx context.Context, m *perdurepb.BrowseRequest) error
 			m.Durable = d.durable
 		}
 	}
-	return c.permitReading(ctx, m.GetDurable(), lookUp)
+	return c.permitUse(ctx, m.GetDurable(), lookUp)
 }
 
 // use is resolve for a call that no dead-letter buffer accepts.

@@ -56,9 +56,10 @@ func (ed *Editor) plan(ctx context.Context, v *catalog.View, file string, r cata
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}, nil
 	}
 	r.Changes, adopted = realm.Adoptions(r.Changes, next, made)
+	notePasswords(v, next, r.Changes)
 	r.Problems = slices.Concat(r.Problems, realm.CheckServers(next, v.Registered), realm.CheckDurability(v.Realm, next), realm.CheckReach(next),
 		realm.CheckLinkReach(next), realm.CheckRerouting(v.Realm, next), undoes(v, next), unheard(silent), refusesNow(v, next),
-		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), warnOfPasswords(v, next), costly)
+		ed.movesLater(ctx, v, next), asWarnings(ed.lockedOut(ctx, v, next)), costly)
 	return r, adopted
 }
 

@@ -166,32 +166,36 @@ func definedUsers(v *catalog.View) (names []string) {
 	return names
 }
 
-// lostPasswords says which passwords a definition removes with their users, or returns "".
-func lostPasswords(v *catalog.View, next *realm.Realm) string {
-	names := slices.DeleteFunc(realm.RemovedUsers(v.Realm, next), func(name string) bool { return v.Users[name] == "" })
-	if len(names) == 0 || v.Level < catalog.LevelPasswords {
-		return ""
-	}
-	if len(names) == 1 {
-		return fmt.Sprintf("the user %q with its password", names[0])
-	}
-	return fmt.Sprintf("%d users with their passwords, such as %q", len(names), names[:min(len(names), 3)])
-}
-
-// warnOfPasswords is lostPasswords for a plan.
-func warnOfPasswords(v *catalog.View, next *realm.Realm) []realm.Problem {
-	lost := lostPasswords(v, next)
-	if lost == "" {
+// lostPasswords returns the users whose passwords a definition removes.
+func lostPasswords(v *catalog.View, next *realm.Realm) []string {
+	if v.Level < catalog.LevelPasswords {
 		return nil
 	}
-	return []realm.Problem{{Path: "security", Warning: true, Message: "it removes " + lost + ", so applying it needs --allow-delete"}}
+	return slices.DeleteFunc(realm.RemovedUsers(v.Realm, next), func(name string) bool { return v.Users[name] == "" })
+}
+
+// notePasswords adds to the changes of a plan which users lose a password.
+func notePasswords(v *catalog.View, next *realm.Realm, changes []realm.Change) {
+	paths := map[string]bool{}
+	for _, name := range lostPasswords(v, next) {
+		paths[realm.UserPath(name)] = true
+	}
+	for i, c := range changes {
+		if paths[c.Path] {
+			changes[i].Detail = realm.WithPassword
+		}
+	}
 }
 
 // keepPasswords returns a fault if a definition removes a password. An older file may just lack the user, and nothing could bring its password back.
 func keepPasswords(v *catalog.View, file string, next *realm.Realm) *fault.Fault {
-	lost := lostPasswords(v, next)
-	if lost == "" || restores(file) {
+	names := lostPasswords(v, next)
+	if len(names) == 0 || restores(file) {
 		return nil
+	}
+	lost := fmt.Sprintf("the user %q with its password", names[0])
+	if len(names) > 1 {
+		lost = fmt.Sprintf("%d users with their passwords, such as %q", len(names), names[0])
 	}
 	return fault.Newf(perdurepb.Reason_REASON_WOULD_DELETE, "%s would remove %s, so nothing was applied; "+
 		"add what is missing to the section security, or allow the deletion", cmp.Or(file, "the definition"), lost)
