@@ -152,9 +152,9 @@ var purposes = []purpose{
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1}}
 			1 basic.consume {"queue":"$q"}
 			2 tx.select
-			2 basic.publish {"routing-key":"$q","body":"m1","repeat":150000}
-			2 basic.publish {"routing-key":"$q","body":"m2","repeat":150000}
-			2 basic.publish {"routing-key":"$q","body":"m3","repeat":150000}
+			2 basic.publish {"routing-key":"$q","body":"m1","repeat":700000}
+			2 basic.publish {"routing-key":"$q","body":"m2","repeat":700000}
+			2 basic.publish {"routing-key":"$q","body":"m3","repeat":700000}
 			2 tx.commit`,
 		explains: func(o outcome) bool {
 			several := o.last().method == "tx.commit" || givesBack(o)
