@@ -153,10 +153,22 @@ func restores(file string) bool { return file == firstrealm.Vacated || file == f
 
 // leftGrants returns the grants that would outlive a virtual host, or that have done so.
 func leftGrants(v *catalog.View, file string, next *realm.Realm) []realm.Problem {
-	if restores(file) {
+	if restores(file) || plansRestore(v, next) {
 		return nil
 	}
 	return realm.CheckGrants(v.Realm, next)
+}
+
+// plansRestore reports whether next removes all of a setup, or follows that step. A restore plans both under the name of its own file.
+func plansRestore(v *catalog.View, next *realm.Realm) bool {
+	if len(v.History) == 0 {
+		return false
+	}
+	newest := v.History[len(v.History)-1].File
+	if firstrealm.OnlySetUp(v.Revision, newest) {
+		return len(next.Clusters) == 0
+	}
+	return firstrealm.IsVacated(v.Revision, newest)
 }
 
 // levelFor returns the level that the realm needs for its next definition, and what needs it.
