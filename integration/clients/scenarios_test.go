@@ -44,6 +44,7 @@ clusters:
   - name: main
     stores:
       - {name: default, endpoint: true}
+      - {name: unused, endpoint: true} # never gets a message
       - {name: values, endpoint: true, retention: {messages: 10}}
 `
 	for _, l := range languages {

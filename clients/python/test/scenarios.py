@@ -279,6 +279,28 @@ class Scenarios(unittest.TestCase):
         self.client.publish(SEATS, *(Message(key=key) for key in [*keys, "stage"]))
         self.assertEqual([entry.key for entry in seats.entries("row+")], keys)
 
+    def test_missing_version_means_absent(self):
+        seats, key = self.client.map(SEATS, "seats").create(), "12A" + self.mark
+        seats.delete(key, if_version=None)
+        seats.put(key, "Ada", if_version=None)
+        with self.fails(NotDoneError, "CONFLICT"):
+            seats.put(key, "Bob", if_version=None)
+        with self.fails(NotDoneError, "CONFLICT"):
+            seats.delete(key, if_version=None)
+        self.assertEqual(seats.get(key).text, "Ada")
+        seats.put(key, "Bob")
+        self.assertEqual(seats.get(key).text, "Bob")
+        seats.delete(key)
+        self.assertIsNone(seats.get(key))
+
+    def test_missing_last_id_means_no_message(self):
+        self.client.transact(publish={ORDERS: "a"}, expect_last={"unused": None})
+        with self.fails(NotDoneError, "CONFLICT"):
+            self.client.publish(ORDERS, "b", if_last=None)
+        with self.fails(NotDoneError, "CONFLICT"):
+            self.client.transact(publish={ORDERS: "c"}, expect_last={ORDERS: None})
+        self.assertEqual(self.drain(self.work), ["a"])
+
     def test_watch_continues(self):
         seats = self.client.map(SEATS, "seats")
         self.addCleanup(seats.delete, "w2")

@@ -3,15 +3,15 @@ import { KeyValueMap } from "./map.js";
 import { duration, encode, type MessageJson, Received, type Sendable, withJson } from "./message.js";
 import { path, route } from "./paths.js";
 import { unnamed } from "./places.js";
-import { type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
+import { lastId, type Published, type PublishedJson, Publisher, type PublishOptions } from "./publish.js";
 import { type Bounded, checkOptions, type ClientOptions, Transport } from "./transport.js";
 
 export interface Transaction extends Bounded {
   /** Messages by endpoint. */
   publish?: Readonly<Record<string, Sendable | readonly Sendable[]>>;
   ack?: readonly (Delivery | string)[];
-  /** The id of the newest message, by endpoint. */
-  expectLast?: Readonly<Record<string, bigint>>;
+  /** The id of the newest message, by endpoint. Undefined or null means that the store must never have had a message. */
+  expectLast?: Readonly<Record<string, bigint | null | undefined>>;
   /** The transaction fails with UNWANTED if no durable wants one of the messages. */
   mustBeWanted?: boolean;
   idempotencyKey?: string;
@@ -90,7 +90,7 @@ export class Client {
     const body = {
       publish: some(batches.filter((batch) => batch.messages.length > 0)),
       ack: some(ack.map(receiptOf)),
-      expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: id.toString() }))),
+      expect_last: some(Object.entries(expectLast).map(([endpoint, id]) => ({ endpoint, id: lastId(id) }))),
       must_be_wanted: transaction.mustBeWanted ? true : undefined,
     };
     const deliveries = ack.filter((delivery) => typeof delivery !== "string");

@@ -36,7 +36,8 @@ export type Change = { position?: string } & (
 );
 
 export interface PutOptions extends Bounded {
-  ifVersion?: string;
+  /** The key must have this version. Undefined or null means that the key must be absent. For no condition, leave the option out. */
+  ifVersion?: string | null | undefined;
   ifAbsent?: boolean;
   ttl?: number;
 }
@@ -82,7 +83,7 @@ export class KeyValueMap {
     return (await this.#transport.change<{ version: string }>(call)).version;
   }
 
-  /** Deletes a key if it exists. */
+  /** Deletes a key if it exists. With an `ifVersion` that is undefined or null, an existing key gives CONFLICT. */
   async delete(key: string, options: Pick<PutOptions, "ifVersion" | "signal" | "timeout"> = {}): Promise<void> {
     checkOptions(options, "ifVersion", "signal", "timeout");
     await this.#transport.change(this.#write("DELETE", key, options));
@@ -144,10 +145,11 @@ export class KeyValueMap {
     return { method: "GET", path: to, query: { ...query, fields: "text" }, repeat: "reads", signal, timeout };
   }
 
-  #write(method: string, key: string, { ifVersion, ifAbsent, signal, timeout }: PutOptions): Call {
+  #write(method: string, key: string, options: PutOptions): Call {
+    const { ifVersion, ifAbsent, signal, timeout } = options;
     const headers: Record<string, string> = {};
-    if (ifVersion !== undefined) headers["If-Match"] = `"${ifVersion}"`;
-    if (ifAbsent) headers["If-None-Match"] = "*";
+    if (ifVersion != null) headers["If-Match"] = `"${ifVersion}"`;
+    if (ifAbsent || ("ifVersion" in options && ifVersion == null)) headers["If-None-Match"] = "*";
     return { method, path: path(this.endpoint, "maps", this.name, "keys", key), headers, signal, timeout };
   }
 }

@@ -9,8 +9,8 @@ export interface PublishOptions extends Bounded {
   /** Give a key that your program finds again after a restart, such as the number of an order. */
   idempotencyKey?: string;
   delay?: number;
-  /** The newest message of the store must have this id. */
-  ifLast?: bigint;
+  /** The newest message of the store must have this id. Undefined or null means that the store must never have had a message. */
+  ifLast?: bigint | null | undefined;
   /** The call fails with UNWANTED if no durable wants one of the messages. */
   mustBeWanted?: boolean;
 }
@@ -44,9 +44,15 @@ interface PartJson extends Partial<ErrorJson> {
 /** Publishes go alone so long after a server or a proxy has not known the route that joins them. */
 const aloneTime = 60_000;
 
+/** Returns the id that a condition demands. The id 0 demands a store that has never had a message. */
+export function lastId(id: bigint | null | undefined): string {
+  return (id ?? 0).toString();
+}
+
 /** Returns the further members of a publish, each after a comma. */
-function optionsJson({ delay, ifLast, mustBeWanted }: PublishOptions): string {
-  const last = ifLast?.toString();
+function optionsJson(options: PublishOptions): string {
+  const { delay, ifLast, mustBeWanted } = options;
+  const last = "ifLast" in options ? lastId(ifLast) : undefined;
   const after = delay === undefined ? "" : `,"delay":"${duration(delay)}"`;
   return after + (last === undefined ? "" : `,"if_last":${JSON.stringify(last)}`) + (mustBeWanted ? ',"must_be_wanted":true' : "");
 }
@@ -76,9 +82,9 @@ export class Publisher {
     return this.#joiner.add(lane, { members, chosenKey }, batch?.length ?? 1, members.length, (parts) => this.#send(path, parts, { timeout, signal }));
   }
 
-  #joins({ ifLast, mustBeWanted }: PublishOptions): boolean {
+  #joins(options: PublishOptions): boolean {
     const { join = true } = this.#transport.options;
-    return join && ifLast === undefined && !mustBeWanted && this.#transport.shares() && performance.now() >= this.#aloneUntil;
+    return join && !("ifLast" in options) && !options.mustBeWanted && this.#transport.shares() && performance.now() >= this.#aloneUntil;
   }
 
   async #alone(call: Omit<Call, "method">, key: string | undefined, isNew?: boolean): Promise<Published> {

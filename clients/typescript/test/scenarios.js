@@ -373,6 +373,30 @@ scenario("map", async () => {
   same(listed, keys);
 });
 
+scenario("a missing version means absent", async () => {
+  const seats = await client.map(seatStore, "seats").create();
+  for (const ifVersion of [undefined, null]) {
+    await seats.delete("12A", { ifVersion });
+    await seats.put("12A", "Ada", { ifVersion });
+    await notDone(seats.put("12A", "Bob", { ifVersion }), "CONFLICT");
+    await notDone(seats.delete("12A", { ifVersion }), "CONFLICT");
+    same((await seats.get("12A")).text, "Ada");
+    await seats.put("12A", "Bob", { ttl: hour });
+    same((await seats.get("12A")).text, "Bob");
+    await seats.delete("12A");
+    same(await seats.get("12A"), undefined);
+  }
+});
+
+scenario("a missing last id means no message", async ({ work }) => {
+  for (const id of [undefined, null]) {
+    await client.transact({ publish: { [orders]: "a" }, expectLast: { unused: id } });
+    await notDone(client.publish(orders, "b", { ifLast: id }), "CONFLICT");
+    await notDone(client.transact({ publish: { [orders]: "c" }, expectLast: { [orders]: id } }), "CONFLICT");
+    same(await drain(work), ["a"]);
+  }
+});
+
 scenario("watch continues", async () => {
   const seats = client.map(seatStore, "seats");
   await seats.put("w1", "a");

@@ -13,7 +13,7 @@ from ._host import run
 from ._lease import Action, Leased
 from ._limit import Limit
 from ._map import AsyncMap, Change, Entry
-from ._message import Json, Publishable, Received, Sendable, duration, given
+from ._message import OMITTED, Json, Omitted, Publishable, Received, Sendable, duration, given
 from ._publish import Published
 from ._rules import Rules
 from ._threads import Threads
@@ -242,16 +242,19 @@ class Map:
         key: str,
         value: str | bytes | dict[str, Any],
         *,
-        if_version: str | None = None,
+        if_version: str | Omitted | None = OMITTED,
         if_absent: bool = False,
         ttl: float | None = None,
         timeout: float | None = None,
     ) -> str:
-        """Sets a key, and returns its new version. A condition that does not hold gives CONFLICT."""
+        """Sets a key, and returns its new version. A condition that does not hold gives CONFLICT.
+
+        With if_version, the key must have that version. None means that the key must be absent, as if_absent does.
+        """
         return run(self._calls.put(key, value, if_version=if_version, if_absent=if_absent, ttl=ttl, timeout=timeout))
 
-    def delete(self, key: str, *, if_version: str | None = None, timeout: float | None = None) -> None:
-        """Deletes a key if it exists."""
+    def delete(self, key: str, *, if_version: str | Omitted | None = OMITTED, timeout: float | None = None) -> None:
+        """Deletes a key if it exists. if_version is as in put: with None, an existing key gives CONFLICT."""
         run(self._calls.delete(key, if_version=if_version, timeout=timeout))
 
     def entries(self, prefix: str = "", *, timeout: float | None = None) -> Iterator[Entry]:
@@ -347,12 +350,13 @@ class Client:
         *messages: Publishable,
         idempotency_key: str | None = None,
         delay: float | None = None,
-        if_last: int | None = None,
+        if_last: int | Omitted | None = OMITTED,
         must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
         """Stores up to 1,000 messages, all or none. With if_last, the store's newest message must have that id.
 
+        if_last=None means that the store must never have had a message.
         Give an idempotency_key that your program finds again after a restart, such as the number of an order.
         With must_be_wanted, the call fails with UNWANTED if no durable wants one of the messages.
         """
@@ -415,13 +419,14 @@ class Client:
         | Mapping[str, Publishable | Sequence[Publishable]]
         | None = None,
         ack: Iterable[Delivery | str] = (),
-        expect_last: Mapping[str, int] | None = None,
+        expect_last: Mapping[str, int | None] | None = None,
         must_be_wanted: bool = False,
         idempotency_key: str | None = None,
         timeout: float | None = None,
     ) -> Transacted:
         """Publishes to endpoints and acknowledges deliveries in one step.
 
+        expect_last has the if_last of publish for each endpoint.
         After CONFLICT, nothing was done. With the cause "delivery-gone", no further try can succeed.
         """
         return run(

@@ -12,7 +12,7 @@ from typing import Self
 from ._durable import AsyncDurable, Kind, Matcher, Start, changeable, describe
 from ._lease import Leased, receipt_of, settling
 from ._map import AsyncMap
-from ._message import Publishable, Received, Sendable, duration, encode, given
+from ._message import OMITTED, Omitted, Publishable, Received, Sendable, duration, encode, given
 from ._paths import path, route
 from ._places import unnamed
 from ._publish import Published, publish
@@ -30,6 +30,11 @@ def program() -> str:
     """Returns the name of a client that has none."""
     name = os.path.basename(sys.argv[0]) if sys.argv else ""
     return "python" if name in ("", "-", "-c") else name.encode(errors="replace").decode()
+
+
+def _last_id(last: int | None) -> str:
+    """The id 0 demands a store that has never had a message."""
+    return "0" if last is None else str(last)
 
 
 class Calls:
@@ -53,11 +58,11 @@ class Calls:
         *messages: Publishable,
         idempotency_key: str | None = None,
         delay: float | None = None,
-        if_last: int | None = None,
+        if_last: int | Omitted | None = OMITTED,
         must_be_wanted: bool = False,
         timeout: float | None = None,
     ) -> Published:
-        last = None if if_last is None else str(if_last)
+        last = None if if_last is OMITTED else _last_id(if_last)
         options = given(delay=duration(delay), if_last=last, must_be_wanted=must_be_wanted or None)
         return await publish(self._transport, path(endpoint, "messages"), messages, options, idempotency_key, timeout)
 
@@ -98,7 +103,7 @@ class Calls:
         *,
         publish: Mapping[str, Publishable | Sequence[Publishable]] | None = None,
         ack: Iterable[Leased | str] = (),
-        expect_last: Mapping[str, int] | None = None,
+        expect_last: Mapping[str, int | None] | None = None,
         must_be_wanted: bool = False,
         idempotency_key: str | None = None,
         timeout: float | None = None,
@@ -110,7 +115,7 @@ class Calls:
         body = given(
             publish=[{"endpoint": e, "messages": ms} for e, ms in encoded.items()] or None,
             ack=[receipt_of(d) for d in acked] or None,
-            expect_last=[{"endpoint": e, "id": str(last)} for e, last in (expect_last or {}).items()] or None,
+            expect_last=[{"endpoint": e, "id": _last_id(last)} for e, last in (expect_last or {}).items()] or None,
             must_be_wanted=must_be_wanted or None,
         )
         request = Request("POST", "/v1/transactions", body, timeout=timeout, needs="ids")

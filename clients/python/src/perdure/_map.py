@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Any, Literal, Self
 
 from ._errors import Endurance, Error, NotDoneError, from_json
-from ._message import Json, Message, Received, encode, given
+from ._message import OMITTED, Json, Message, Omitted, Received, encode, given
 from ._paths import path
 from ._transport import Request, Transport
 
@@ -60,7 +60,7 @@ class AsyncMap:
         key: str,
         value: str | bytes | dict[str, Any],
         *,
-        if_version: str | None = None,
+        if_version: str | Omitted | None = OMITTED,
         if_absent: bool = False,
         ttl: float | None = None,
         timeout: float | None = None,
@@ -69,7 +69,9 @@ class AsyncMap:
         request = Request("PUT", self._path("keys", key), body, headers=headers, timeout=timeout, needs="version")
         return str((await self._transport.change(request, None))["version"])
 
-    async def delete(self, key: str, *, if_version: str | None = None, timeout: float | None = None) -> None:
+    async def delete(
+        self, key: str, *, if_version: str | Omitted | None = OMITTED, timeout: float | None = None
+    ) -> None:
         request = Request("DELETE", self._path("keys", key), headers=_conditions(if_version), timeout=timeout)
         await self._transport.change(request, None)
 
@@ -110,8 +112,13 @@ class AsyncMap:
         return path(self.endpoint, "maps", self.name, *names)
 
 
-def _conditions(version: str | None, absent: bool = False) -> dict[str, str]:
-    return given(**{"If-Match": None if version is None else f'"{version}"', "If-None-Match": "*" if absent else None})
+def _conditions(version: str | Omitted | None, absent: bool = False) -> dict[str, str]:
+    headers = {}
+    if version is None or absent:
+        headers["If-None-Match"] = "*"
+    if version is not None and version is not OMITTED:
+        headers["If-Match"] = f'"{version}"'
+    return headers
 
 
 async def _events(lines: AsyncIterable[str]) -> AsyncGenerator[Json, None]:

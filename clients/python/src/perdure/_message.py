@@ -7,6 +7,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass
 from datetime import UTC, datetime
+from enum import Enum
 from functools import cache
 from typing import Any, TypeAlias
 
@@ -90,6 +91,18 @@ Publishable: TypeAlias = Sendable | dict[str, Any]
 
 def dumps(value: object) -> bytes:
     return _encoder.encode(value).encode()
+
+
+class Omitted(Enum):
+    """The default of a condition. None cannot be that, because it demands that there is no key or message yet."""
+
+    OMITTED = "omitted"
+
+    def __repr__(self) -> str:
+        return "<no condition>"
+
+
+OMITTED = Omitted.OMITTED
 
 
 def given(**members: object) -> Json:
