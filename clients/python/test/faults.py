@@ -606,6 +606,37 @@ class Consume(Base):
             self.assertEqual(next(watch).kind, "ready")
             self.assertRaisesRegex(NotDoneError, "NO_SUCH_DURABLE", next, watch)
 
+    def test_stop_ends_a_silent_watch(self) -> None:
+        for module in ("_threads", "_tasks"):
+            self.enterContext(patch(f"perdure.{module}.MAX_SILENCE", PATIENCE * 2))
+        listener = self.enterContext(socket.create_server(("127.0.0.1", 0)))
+        stop = self.gate()
+        watch = self.connect(f"http://127.0.0.1:{listener.getsockname()[1]}").map("e", "m").watch(stop=stop)
+        first = self.beside(next, watch)
+        connection = self.enterContext(listener.accept()[0])
+        connection.recv(4096)
+        connection.sendall(b"HTTP/1.1 200 OK\r\n\r\nevent: ready\ndata: {}\n\n")
+        self.assertEqual(first.result(PATIENCE).kind, "ready")
+        rest = self.beside(list, watch)
+        stop.set()
+        self.assertEqual(rest.result(PATIENCE), [])
+
+    def test_stop_ends_a_watch_between_two_events(self) -> None:
+        self.first("watch", (200, b"event: reset\ndata: {}\n\nevent: ready\ndata: {}\n\n"))
+        stop = self.gate()
+        watch = self.client.map("e", "m").watch(stop=stop)
+        self.assertEqual(next(watch).kind, "reset")
+        stop.set()
+        self.assertEqual(list(watch), [])
+
+    def test_stop_ends_a_watch_in_an_outage(self) -> None:
+        self.server.answer = lambda _: refusal("NO_LEADER", True)
+        stop = self.gate()
+        changes = self.beside(list, self.client.map("e", "m").watch(stop=stop))
+        until(lambda: len(self.server.calls) > 1)
+        stop.set()
+        self.assertEqual(changes.result(PATIENCE), [])
+
 
 class Join(Base):
     def test_wait_for_room_is_logged_once(self) -> None:

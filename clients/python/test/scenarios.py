@@ -318,6 +318,13 @@ class Scenarios(unittest.TestCase):
             [("reset", "", None), ("put", "w1", "a"), ("ready", "", None), ("put", "w2", "b"), ("delete", "w1", None)],
         )
 
+    def test_stop_ends_a_quiet_watch(self):
+        stop = threading.Event()
+        watch = self.client.map(SEATS, "seats").create().watch("quiet", stop=stop)
+        self.assertEqual([next(watch).kind, next(watch).kind], ["reset", "ready"])
+        threading.Timer(0.2, stop.set).start()
+        self.assertEqual(list(watch), [])
+
     def test_request_and_reply(self):
         stop = threading.Event()
         with self.consuming(lambda d: d.reply(Message(d.text * 2, fields={"asked": d.is_request})), stop):

@@ -261,9 +261,15 @@ class Map:
         """Yields the entries in the order of their keys. It reads pages, and each page shows its own moment."""
         return _iterate(self._calls.entries(prefix, timeout=timeout))
 
-    def watch(self, prefix: str = "", *, position: str | None = None) -> Generator[Change, None, None]:
-        """Yields the present values, and then the changes. It outlasts all failures but a refusal by Perdure itself."""
-        return _iterate(self._calls.watch(prefix, position=position))
+    def watch(
+        self, prefix: str = "", *, position: str | None = None, stop: threading.Event | None = None
+    ) -> Generator[Change, None, None]:
+        """Yields the present values, and then the changes, until stop is set.
+
+        It outlasts all failures but a refusal by Perdure itself.
+        If a server has not begun to answer, the stop waits for that attempt: up to a third of the client's timeout.
+        """
+        return _iterate(self._calls._watch(prefix, position, stop.is_set if stop else None))
 
 
 def _iterate(source: AsyncGenerator[T, None]) -> Generator[T, None, None]:

@@ -18,6 +18,7 @@ from ._errors import Error, foreign, unknown
 
 MAX_IDLE_TIME = 4.0  # of a connection; a firewall may forget an older one, and tell nobody
 MAX_SILENCE = 45.0  # of a stream, on which the server sends a comment every 15 s
+STOP_POLL = 0.1  # a stream that has a stop looks at it this often
 IS_GRPC = "speaks only HTTP/2, as the port for gRPC does; give the address of --listen-http, usually with port 7403"
 
 T = TypeVar("T")
@@ -83,6 +84,7 @@ class Attempt:
     connecting: float  # how long it may take to connect
     patience: float  # the same for the whole attempt
     stream: bool
+    stopped: Callable[[], bool] | None  # ends the stream, also while its reader waits
 
 
 @dataclass(slots=True)

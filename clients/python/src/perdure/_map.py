@@ -1,7 +1,8 @@
 """Maps: a value for each key. _blocking has their form for threads."""
 
+import asyncio
 import json
-from collections.abc import AsyncGenerator, AsyncIterable
+from collections.abc import AsyncGenerator, AsyncIterable, Callable
 from contextlib import aclosing
 from dataclasses import dataclass
 from datetime import datetime
@@ -86,14 +87,28 @@ class AsyncMap:
                 return
             query["from"] = page["next"]
 
-    async def watch(self, prefix: str = "", *, position: str | None = None) -> AsyncGenerator[Change, None]:
+    def watch(
+        self, prefix: str = "", *, position: str | None = None, stop: asyncio.Event | None = None
+    ) -> AsyncGenerator[Change, None]:
+        return self._watch(prefix, position, stop.is_set if stop else None)
+
+    async def _watch(
+        self, prefix: str, position: str | None, stopped: Callable[[], bool] | None
+    ) -> AsyncGenerator[Change, None]:
+        def ending() -> bool:
+            return stopped is not None and stopped()
+
         endurance = Endurance()
-        while True:
+        while not ending():
             query, pause = given(prefix=prefix or None, after=position), 0.2
+            request = Request("GET", self._path("watch"), None, query, repeat="reads", stopped=stopped)
+            request.give_up = lambda _: ending()
             try:
-                lines = await self._transport.lines(Request("GET", self._path("watch"), None, query, repeat="reads"))
+                lines = await self._transport.lines(request)
                 async with aclosing(lines), aclosing(_events(lines)) as events:
                     async for event in events:
+                        if ending():
+                            return
                         kind, data = event["event"], json.loads(event["data"])
                         if kind == "error" and data["error"]["reason"] == "UNAUTHENTICATED":
                             endurance.succeeded()  # the server had accepted the token, and the next one may be fresh
@@ -105,8 +120,11 @@ class AsyncMap:
                             position = event.get("id", position) or None  # that of a reset is empty
                             yield Change(kind, data.get("key", ""), Entry(data) if kind == "put" else None, position)
             except Error as e:
+                if ending():
+                    return
                 pause = endurance.failed(f"watch {self.name}", e)
-            await self._transport.local().host.sleep(pause)
+            if not ending():
+                await self._transport.local().host.sleep(pause)
 
     def _path(self, *names: str) -> str:
         return path(self.endpoint, "maps", self.name, *names)

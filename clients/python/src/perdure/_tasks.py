@@ -14,7 +14,7 @@ from aiohttp.abc import ResolveResult
 from yarl import URL
 
 from ._errors import Error
-from ._host import MAX_IDLE_TIME, MAX_SILENCE, Answer, Attempt, Job, Server
+from ._host import MAX_IDLE_TIME, MAX_SILENCE, STOP_POLL, Answer, Attempt, Job, Server
 from ._sites import SURVEY_TIMEOUT, Sites
 
 NETWORK_FAILURES = (OSError, aiohttp.ClientError, aiohttp.http.HttpProcessingError, ValueError)
@@ -142,6 +142,12 @@ def _failure(server: Server, e: Exception) -> Error:
     return server.unanswered(e) if _connected.get() else server.unreached(e)
 
 
+async def _close_at_stop(response: aiohttp.ClientResponse, stopped: Callable[[], bool]) -> None:
+    while not stopped():
+        await asyncio.sleep(STOP_POLL)
+    response.close()
+
+
 class Head:
     """What Sites reads of an answer."""
 
@@ -181,7 +187,7 @@ class Tasks:
                 self._sites.note(server, cast("HTTPResponse", Head(response)))
                 if not attempt.stream or response.status != 200:
                     return Answer(response.status, await response.read())
-                return Answer(200, lines=self._lines(server, response, cleanup.pop_all()))
+                return Answer(200, lines=self._lines(attempt, response, cleanup.pop_all()))
         except NETWORK_FAILURES as e:
             raise _failure(self._servers[server], e) from e
 
@@ -220,11 +226,13 @@ class Tasks:
         cleanup.callback(lambda: timer.cancel())  # noqa: PLW0108 - the timer changes
 
     async def _lines(
-        self, server: int, response: aiohttp.ClientResponse, cleanup: AsyncExitStack
+        self, attempt: Attempt, response: aiohttp.ClientResponse, cleanup: AsyncExitStack
     ) -> AsyncGenerator[str, None]:
         async with cleanup:
             cleanup.callback(response.close)
-            self._follow_promotion(server, cleanup, response.close)
+            self._follow_promotion(attempt.server, cleanup, response.close)
+            if attempt.stopped:
+                cleanup.callback(self._start(_close_at_stop(response, attempt.stopped), "perdure-stop").cancel)
             pending = bytearray()  # the readline of aiohttp refuses long lines
             with suppress(*NETWORK_FAILURES):
                 while chunk := await asyncio.wait_for(response.content.readany(), MAX_SILENCE):

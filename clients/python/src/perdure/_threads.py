@@ -7,11 +7,11 @@ import ssl
 import threading
 import time
 from collections import deque
-from collections.abc import AsyncGenerator, Callable, Sequence
-from contextlib import closing, suppress
+from collections.abc import AsyncGenerator, Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from http.client import HTTPConnection, HTTPException, HTTPResponse
 
-from ._host import MAX_IDLE_TIME, MAX_SILENCE, Answer, Attempt, Job, Server, run
+from ._host import MAX_IDLE_TIME, MAX_SILENCE, STOP_POLL, Answer, Attempt, Job, Server, run
 from ._sites import Sites
 
 MAX_IDLE = 32  # connections to each server; further ones are closed
@@ -157,7 +157,7 @@ class Threads:
             self._sites.note(server, response)
             if attempt.stream and response.status == 200:
                 sock.settimeout(MAX_SILENCE)
-                return Answer(200, lines=self._lines(connection, response))
+                return Answer(200, lines=self._lines(connection, response, _breaking(sock, attempt.stopped)))
             with response:
                 answer = Answer(response.status, response.read())
         except BaseException as e:
@@ -182,8 +182,10 @@ class Threads:
         for server in range(len(self._servers)):
             self._close_idle(server, 0)
 
-    async def _lines(self, connection: HTTPConnection, response: HTTPResponse) -> AsyncGenerator[str, None]:
-        with closing(connection), response:
+    async def _lines(
+        self, connection: HTTPConnection, response: HTTPResponse, breaking: AbstractContextManager[None]
+    ) -> AsyncGenerator[str, None]:
+        with closing(connection), response, breaking:
             try:
                 while (line := response.readline()).endswith(b"\n"):
                     yield line.decode().rstrip("\r\n")
@@ -208,6 +210,26 @@ class Threads:
             if not _readable(connection.sock):  # an idle connection becomes readable when the server closes it
                 return connection
             connection.close()
+
+
+@contextmanager
+def _breaking(sock: socket.socket, stopped: Callable[[], bool] | None) -> Iterator[None]:
+    """Breaks a connection at the stop. Nothing else wakes a thread that reads from it."""
+    ended = threading.Event()
+
+    def poll(stopped: Callable[[], bool]) -> None:
+        while not stopped():
+            if ended.wait(STOP_POLL):
+                return
+        with suppress(OSError):
+            socket.socket.shutdown(sock, socket.SHUT_RDWR)  # TLS belongs to the thread that reads
+
+    if stopped:  # a program may end without closing its watch, so the thread is a daemon
+        threading.Thread(target=poll, args=(stopped,), name="perdure-stop", daemon=True).start()
+    try:
+        yield
+    finally:
+        ended.set()
 
 
 def _readable(sock: socket.socket) -> bool:

@@ -60,6 +60,7 @@ class Request:
     target: Target | None = None  # if the path does not tell it
     needs: str | None = None  # a member that each answer of Perdure has
     stream: bool = False
+    stopped: Callable[[], bool] | None = None  # ends the stream
     give_up: Callable[[Error], bool] = lambda _: False  # ends the retries
     withdrawn: Callable[[], bool] = lambda: False  # is asked before each attempt
     doubtful: bool = False  # an attempt may have made the change without saying so
@@ -276,8 +277,9 @@ class Transport:
         # A lost site may swallow packets at several addresses.
         connecting = min(patience, SURVEY_EVERY) if sites.possible() else patience
         target = f"{url.path}{request.path}?{query}"
+        allowed = patience + request.wait
         answer = await local.host.send(
-            Attempt(server, request.method, target, headers, body, connecting, patience + request.wait, request.stream)
+            Attempt(server, request.method, target, headers, body, connecting, allowed, request.stream, request.stopped)
         )
         return {"lines": answer.lines} if answer.lines else _parse(url.netloc, answer, request.needs)
 
