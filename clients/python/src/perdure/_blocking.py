@@ -64,9 +64,13 @@ class Delivery(Leased):
         """Begins the lease again. That also gives a handler time beyond ack_timeout and max_time."""
         run(self._durable._extend(self, lease, timeout))
 
-    def reply(self, message: Publishable, *, timeout: float | None = None) -> None:
-        """Answers a request. Acknowledge it afterwards."""
-        run(self._durable._reply(self, message, timeout))
+    def reply(self, message: Publishable, *, timeout: float | None = None) -> bool:
+        """Answers a request. Acknowledge it afterwards.
+
+        Reports whether the server has confirmed that the caller got the reply. False usually means that the caller no
+        longer waits. The caller may still have the reply, for example from an attempt whose answer was lost.
+        """
+        return run(self._durable._reply(self, message, timeout))
 
 
 class Durable:

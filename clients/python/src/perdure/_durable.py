@@ -65,8 +65,8 @@ class AsyncDelivery(Leased):
     async def extend(self, lease: float | None = None, *, timeout: float | None = None) -> None:
         await self._durable._extend(self, lease, timeout)
 
-    async def reply(self, message: Publishable, *, timeout: float | None = None) -> None:
-        await self._durable._reply(self, message, timeout)
+    async def reply(self, message: Publishable, *, timeout: float | None = None) -> bool:
+        return await self._durable._reply(self, message, timeout)
 
 
 def changeable(matcher: Matcher | None, subjects: str | Sequence[str] | None, rules: Rules | None) -> Json:
@@ -301,6 +301,7 @@ class AsyncDurable:
         await self._settle_one("extend", delivery, {"lease": duration(lease)}, timeout)
         delivery._extended(began + lease)
 
-    async def _reply(self, delivery: Leased, message: Publishable, timeout: float | None) -> None:
+    async def _reply(self, delivery: Leased, message: Publishable, timeout: float | None) -> bool:
         body = {"receipt": delivery.receipt, "message": encode(message)}
-        await self._transport.call(Request("POST", path(self.endpoint, "replies"), body, timeout=timeout))
+        request = Request("POST", path(self.endpoint, "replies"), body, timeout=timeout, needs="confirmed")
+        return bool((await self._transport.call(request))["confirmed"])
