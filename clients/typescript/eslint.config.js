@@ -2,7 +2,7 @@ import js from "@eslint/js";
 import { defineConfig } from "eslint/config";
 import ts from "typescript-eslint";
 
-const globals = ["AbortController", "AbortSignal", "Headers", "URL", "console", "fetch", "performance", "process", "setImmediate", "setTimeout"];
+const globals = ["AbortController", "AbortSignal", "Headers", "Response", "URL", "console", "fetch", "performance", "process", "setImmediate", "setTimeout"];
 
 export default defineConfig(
   { ignores: ["dist"] },

@@ -156,7 +156,7 @@ class Run {
     this.#controller.abort(why);
   }
 
-  /** Reports whether a handler that has returned may have left its work undone. A browser's own functions use a signal unseen. */
+  /** Reports whether a handler that has returned may have left its work undone. Outside Node.js, the host's own functions use a signal unseen. */
   mayHaveGivenUp(takesSignal: boolean): boolean {
     return this.#lost && (usedSignals.has(this.signal) || (takesSignal && !onNode));
   }

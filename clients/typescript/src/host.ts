@@ -11,10 +11,28 @@ interface Process {
   getBuiltinModule?(name: "node:dns/promises"): Resolver | undefined;
 }
 
-const host = globalThis as { process?: Process; setImmediate?: (run: () => void) => unknown };
+interface Globals {
+  process?: Process;
+  navigator?: { userAgent?: string };
+  Deno?: { createHttpClient?(options: object): { close(): void } };
+  setImmediate?: (run: () => void) => unknown;
+}
 
-/** False in a browser. */
-export const onNode = host.process?.versions?.node !== undefined;
+const host = globalThis as Globals;
+
+/** True on Node.js, and on the runtimes that imitate it. False in a browser. */
+export const likeNode = host.process?.versions?.node !== undefined;
+
+/** True on the runtime of Cloudflare Workers. */
+export const onWorkerd = host.navigator?.userAgent === "Cloudflare-Workers";
+
+/** True only on Node.js itself. */
+export const onNode = likeNode && !onWorkerd && !/^(Bun|Deno)\//.test(host.navigator?.userAgent ?? "");
+
+/** Returns an empty pool of connections for the fetch of Deno, or undefined on other hosts. The caller closes it. */
+export function newDenoPool(): { close(): void } | undefined {
+  return host.Deno?.createHttpClient?.({});
+}
 
 /** Returns the name of the program's file, or an empty text. */
 export function programName(): string {

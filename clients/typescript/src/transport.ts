@@ -3,7 +3,7 @@
 import { Addresses } from "./addresses.js";
 import { type Answer, type Dispatcher, isIntercepted, type Outgoing, resolvingAgent, sendDirectly, type Stopper } from "./direct.js";
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
-import { instance, isLoopback, isTrue, onNode, programName, proxyVariable } from "./host.js";
+import { instance, isLoopback, isTrue, likeNode, newDenoPool, onNode, onWorkerd, programName, proxyVariable } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
 import { plainForm } from "./paths.js";
 import { Places, type Target, targetOf } from "./places.js";
@@ -35,8 +35,9 @@ export interface ClientOptions {
   /** Gives each change an idempotency key, so that the client can repeat it if the answer is lost. The default is true. */
   autoKeys?: boolean;
   /**
-   * Concurrent publishes share requests, unless this is false. Each keeps its own key, result and error. With a function for `token`,
+   * On Node.js, concurrent publishes share requests, unless this is false. Each keeps its own key, result and error. With a function for `token`,
    * or with a fetch or a dispatcher of your own, calls share requests only if it is true. Then these must treat all callers alike.
+   * Other hosts also need true. On workerd, give true only to a client that serves a single incoming request.
    */
   join?: boolean;
   /** Integer fields arrive as numbers if these hold them exactly, and otherwise as bigints. Ids remain bigints. */
@@ -228,7 +229,7 @@ export class Transport {
     }
     checkTimeout(timeout);
     // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
-    if (onNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
+    if (likeNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
     this.#addresses = options.fetch ? [] : urls.map((u) => new Addresses(u));
     this.options = options;
@@ -241,7 +242,8 @@ export class Transport {
   async call<T>(call: Call): Promise<T> {
     if (call.timeout !== undefined) checkTimeout(call.timeout);
     call.began ??= performance.now();
-    const places = call.places === "none" ? undefined : this.#places[call.places ?? "calls"];
+    // workerd drops the calls of an incoming request that has ended, so they would never give their places back.
+    const places = call.places === "none" || onWorkerd ? undefined : this.#places[call.places ?? "calls"];
     const target = call.target ?? targetOf(call.path);
     if (places && !places.tryTake(target)) call.began = await this.#queue(call, call.began, places, target);
     try {
@@ -281,10 +283,13 @@ export class Transport {
     return Math.min(call.timeout ?? this.timeout, call.retryFor ?? Infinity);
   }
 
-  /** Reports whether callers may share a request. Code of the program may give each its own login, and a request has only one. */
+  /**
+   * Reports whether callers may share a request. Code of the program may give each its own login, and a request has only one.
+   * Other hosts than Node.js may keep their callers apart: workerd cancels an incoming request that waits for the work of another.
+   */
   shares(): boolean {
     const { join, token, fetch } = this.options;
-    return join === true || !(typeof token === "function" || fetch !== undefined || isIntercepted());
+    return join === true || (onNode && typeof token !== "function" && fetch === undefined && !isIntercepted());
   }
 
   /** Returns an automatic key. A busy store may evict it, and then tells that from its time. */
@@ -393,6 +398,8 @@ export class Transport {
     call.answered = false;
     const request = this.#request(url, call, attempt);
     if (call.signal?.aborted) throw interrupted(call.signal);
+    // If a used connection breaks, Deno sends the request again by itself, and reports only the result of that repeat.
+    const pool = call.repeat === "unsafe" && !this.options.fetch ? newDenoPool() : undefined;
     const limit = new Limit(call.signal);
     limit.allow(attempt.allowed);
     try {
@@ -403,14 +410,16 @@ export class Transport {
       call.sent = performance.now();
       const dispatcher = this.#addresses[server]?.dispatcher();
       const direct = this.options.fetch || call.stream ? undefined : sendDirectly(request, limit, dispatcher);
-      const response = await (direct ?? this.#fetch(request, limit.signal, dispatcher));
+      const response = await (direct ?? this.#fetch(request, limit.signal, dispatcher, pool));
       this.#sites.note(server, response);
       if (response.status !== 200) throw refusal(url, response.status, await response.text());
       call.answered = true;
       return await read(response, limit);
     } catch (error) {
       limit.end();
-      throw error instanceof PerdureError ? error : broken(url, error, this.options.fetch ? "" : proxyAdvice(url));
+      throw error instanceof PerdureError ? error : broken(url, error, this.options.fetch ? "" : proxyAdvice(url), pool !== undefined);
+    } finally {
+      pool?.close();
     }
   }
 
@@ -423,14 +432,15 @@ export class Transport {
     if (this.#sites.highest > 0 || this.#urls.length > 1) headers[promotionHeader] = String(this.#sites.highest);
     if (this.#identity !== undefined) headers["perdure-client"] = `${instance()} ${this.#identity}`;
     // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
-    if (attempt.again && onNode) headers.connection = "close";
+    if (attempt.again && likeNode) headers.connection = "close";
     const pathAt = `${url}/`.indexOf("/", "https://".length);
     const path = `${url.slice(pathAt)}${attempt.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
     return { origin: url.slice(0, pathAt), path, method: call.method, headers, body };
   }
 
-  #fetch({ origin, path, method, headers, body }: Outgoing, signal: AbortSignal, dispatcher?: Dispatcher): Promise<Response> {
-    return (this.options.fetch ?? fetch)(origin + path, { method, headers: new Headers(headers), body, signal, redirect: "manual", ...(dispatcher && { dispatcher }) });
+  #fetch({ origin, path, method, headers, body }: Outgoing, signal: AbortSignal, dispatcher?: Dispatcher, pool?: object): Promise<Response> {
+    const ofHost = { ...(dispatcher && { dispatcher }), ...(pool && { client: pool }) };
+    return (this.options.fetch ?? fetch)(origin + path, { method, headers: new Headers(headers), body, signal, redirect: "manual", ...ofHost });
   }
 
   async #authorization(limit: Limit): Promise<string | undefined> {
@@ -505,8 +515,11 @@ function proxyAdvice(url: string): string {
   return variable ? `; Node.js has ignored the proxy in ${variable}: to use it, call setGlobalDispatcher(new EnvHttpProxyAgent()) of undici` : "";
 }
 
-/** Judges a failure of fetch. Node.js says if it could not connect. Browsers do not, so their outcomes are unknown. */
-function broken(url: string, error: unknown, ofProxy: string): PerdureError {
+/**
+ * Judges a failure of fetch. Node.js says if it could not connect. Browsers and workerd do not, so their outcomes are unknown.
+ * Deno says it too, but only with a new pool does that prove that it has sent nothing before.
+ */
+function broken(url: string, error: unknown, ofProxy: string, hasNewPool: boolean): PerdureError {
   const cause = ((error as Error | undefined)?.cause ?? error ?? {}) as { code?: unknown; syscall?: string; data?: unknown; message?: string };
   const code = String(cause.code);
   const text = `${url}: ${cause.message || code}`;
@@ -518,7 +531,8 @@ function broken(url: string, error: unknown, ofProxy: string): PerdureError {
     const advice = "give the address of --listen-http, usually with port 7403";
     return new NotDoneError("UNAVAILABLE", `${url} speaks only HTTP/2, as the port for gRPC does; ${advice}`, false, error);
   }
-  if (/^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code) || cause.syscall === "connect" || cause.syscall === "getaddrinfo") {
+  const unsentByDeno = hasNewPool && text.includes("client error (Connect)");
+  if (unsentByDeno || /^(ECONNREFUSED|UND_ERR_CONNECT_TIMEOUT)$/.test(code) || cause.syscall === "connect" || cause.syscall === "getaddrinfo") {
     return new NotDoneError("UNAVAILABLE", `connect to ${text}; check that it runs${ofProxy}`, true, error);
   }
   return new OutcomeUnknownError(`no answer from ${text}${ofProxy}`, true, error);
