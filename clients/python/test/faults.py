@@ -606,6 +606,12 @@ class Consume(Base):
             self.assertEqual(next(watch).kind, "ready")
             self.assertRaisesRegex(NotDoneError, "NO_SUCH_DURABLE", next, watch)
 
+    def test_reply_reports_whether_it_is_confirmed(self) -> None:
+        self.server.add("a", request=True)
+        [request] = self.work.receive()
+        self.first("replies", (200, {"confirmed": True}), (200, {"confirmed": False}))
+        self.assertEqual([request.reply("b"), request.reply("b")], [True, False])
+
     def test_stop_ends_a_silent_watch(self) -> None:
         for module in ("_threads", "_tasks"):
             self.enterContext(patch(f"perdure.{module}.MAX_SILENCE", PATIENCE * 2))

@@ -334,13 +334,12 @@ class Scenarios(unittest.TestCase):
         with self.fails(NotDoneError, "NO_REPLIER"):
             self.client.request(BILLS, "a")
 
-    def test_reply_reports_whether_it_is_confirmed(self):
+    def test_reply_is_confirmed(self):
         with ThreadPoolExecutor(1) as pool:
             asked = pool.submit(self.client.request, ORDERS, "a")
             [request] = self.work.receive()
             self.assertIs(request.reply("first"), True)
             self.assertEqual(asked.result().text, "first")
-        self.assertIs(request.reply("late"), False)
         request.ack()
 
     def test_request_to_a_subject(self):

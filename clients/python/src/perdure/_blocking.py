@@ -67,8 +67,8 @@ class Delivery(Leased):
     def reply(self, message: Publishable, *, timeout: float | None = None) -> bool:
         """Answers a request. Acknowledge it afterwards.
 
-        Reports whether the server has confirmed that the caller got the reply. False usually means that the caller no
-        longer waits. The caller may still have the reply, for example from an attempt whose answer was lost.
+        Reports whether the caller's client has confirmed the reply. False means that this client is gone.
+        A client also confirms a reply that comes too late, and drops it. For a caller over HTTP, its server confirms.
         """
         return run(self._durable._reply(self, message, timeout))
 
