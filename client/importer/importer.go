@@ -19,6 +19,8 @@ type Options struct {
 	Format portable.Format
 	// Separator separates the cells of CSV. By default the import detects it.
 	Separator byte
+	// Dialect says how to read quotes, backslashes and long decimals. By default the import ends where they have two meanings.
+	Dialect portable.Dialect
 	// Subject gives each message a subject, such as flights.{origin}.{destination}: see
 	// [portable.SubjectTemplate]. By default the messages stay as they are.
 	Subject string
@@ -64,6 +66,7 @@ func (o *Options) complete(input string) error {
 	if !portable.ValidSeparator(o.Separator) {
 		errs = append(errs, fmt.Errorf("separator %q: it must be ASCII, and neither a quote nor a line end", o.Separator))
 	}
+	errs = append(errs, o.Dialect.Validate())
 	if o.MustBeWanted && o.DropUnwanted {
 		errs = append(errs, errors.New("unwanted messages cannot be both refused and dropped; choose one"))
 	}

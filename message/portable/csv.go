@@ -25,6 +25,7 @@ type column struct {
 	field string                                      // "" if it is none
 	kind  string                                      // of the field
 	take  func(m *message.Message, cell []byte) error // nil if its cells are not read
+	exact bool                                        // its numbers must not be rounded
 	signs decimalSigns                                // of a float64
 }
 
@@ -92,13 +93,13 @@ func (r *Reader) name(head, row []byte) error {
 		return &Error{Line: r.line, Err: errors.New("this is a table as psql prints it, not CSV: write the file with psql --csv")}
 	}
 	if r.separator == 0 {
-		c, err := separator(head, row)
+		c, err := separator(r.withoutTextQuotes(head), r.withoutTextQuotes(row))
 		if err != nil {
 			return &Error{Line: r.line, Err: err, Try: TrySeparator}
 		}
 		r.separator = c
 	}
-	r.spaced = spaced(head, r.separator)
+	r.spaced = spaced(r.withoutTextQuotes(head), r.separator)
 	if err := r.split(head); err != nil {
 		return err
 	}
@@ -124,6 +125,7 @@ func (r *Reader) name(head, row []byte) error {
 		}
 		columns = append(columns, named)
 	}
+	r.exported = slices.ContainsFunc(columns, func(c column) bool { return c.name == columnStore })
 	r.numbered = valuesAsNames(columns, r.line)
 	r.columns, r.head = columns, bytes.Clone(bytes.TrimRight(head, "\r\n"))
 	return nil
@@ -176,11 +178,11 @@ func (r *Reader) split(record []byte) error {
 			at++
 		}
 		c := cell{at: at}
-		if at < end && record[at] == '"' {
+		if r.encloses() && bytes.HasPrefix(record[at:], quote) {
 			text := record[at+1 : at+1]
 			for at++; ; at++ {
 				if at >= end {
-					return r.wrong(c.at, fmt.Errorf("%w: the cell in quotes is not closed", message.ErrValue))
+					return r.badQuote(c.at, "the cell in quotes is not closed")
 				}
 				if record[at] == '"' {
 					if at++; at >= end || record[at] != '"' {
@@ -190,7 +192,7 @@ func (r *Reader) split(record []byte) error {
 				text = append(text, record[at])
 			}
 			if at < end && record[at] != r.separator {
-				return r.wrong(at, fmt.Errorf("%w: %q behind a cell in quotes; want %q, or two quotes for one", message.ErrValue, record[at], r.separator))
+				return r.badQuote(at, "%q behind a cell in quotes; want %q, or two quotes for one", record[at], r.separator)
 			}
 			c.text, c.quoted = text, true
 		} else {
@@ -199,8 +201,8 @@ func (r *Reader) split(record []byte) error {
 				n = end - at
 			}
 			c.text = record[at : at+n]
-			if rest := bytes.TrimLeft(c.text, " "); len(rest) > 0 && rest[0] == '"' {
-				return r.wrong(at+n-len(rest), fmt.Errorf("%w: a space before a cell in quotes; remove it, or put the whole cell in quotes and double those in it", message.ErrValue))
+			if rest := bytes.TrimLeft(c.text, " "); r.encloses() && bytes.HasPrefix(rest, quote) {
+				return r.badQuote(at+n-len(rest), "a space before a cell in quotes; remove it, or put the whole cell in quotes and double those in it")
 			}
 			at += n
 		}
@@ -231,6 +233,9 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 	if len(r.cells) != n {
 		return nil, r.wrong(0, r.wrongCells())
 	}
+	if err := r.joinedRows(record); err != nil {
+		return nil, err
+	}
 	r.fitted, r.footer = true, ""
 	if r.isFooter() { // with one column, it may be a value
 		r.footer = fmt.Sprintf("line %d is read as a row, but %s looks like the footer of psql; psql --csv writes none", r.line, r.cells[0].text)
@@ -238,7 +243,14 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 	m := &message.Message{}
 	for i, c := range r.cells {
 		take := r.columns[i].take
-		if take == nil || len(c.text) == 0 {
+		if take == nil {
+			continue
+		}
+		var wrong *Error
+		if c.text, wrong = r.unescaped(c); wrong != nil {
+			return nil, wrong
+		}
+		if len(c.text) == 0 {
 			continue
 		}
 		text := withoutThousands(c.text, r.columns[i].kind, r.separator == ',')
@@ -248,6 +260,9 @@ func (r *Reader) row(record []byte) (*message.Message, error) {
 		}
 		if err == nil && r.columns[i].kind == "float64" {
 			err = r.columns[i].signs.add(text, r.line)
+		}
+		if err == nil {
+			err = r.exactIn(&r.columns[i], text)
 		}
 		if err != nil {
 			if r.columns[i].name != "" {

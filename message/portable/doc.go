@@ -56,7 +56,8 @@
 // A Reader accepts UTF-8 and UTF-16, byte order marks, the line ends of any system,
 // and the empty rows and columns that spreadsheets leave. It detects the separator of
 // CSV. A quote within a cell that does not begin with one is text. The Reader refuses
-// ambiguous text, and says why. [Reader.Warnings] has what it accepts with doubts.
+// ambiguous text, and says why; a [Dialect] then chooses the meaning.
+// [Reader.Warnings] has what it accepts with doubts.
 //
 // A line, or a record of CSV, must not be longer than [MaxRecord]. An [Error] has
 // the line, the column and the reason. Blank lines are skipped.

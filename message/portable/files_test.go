@@ -186,6 +186,7 @@ func TestCSVAgreesWithTheStandardLibrary(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := NewReader(strings.NewReader(text.String()), CSV)
+		r.SetDialect(Dialect{Quotes: QuotesEnclose})
 		for {
 			want, ended := std.Read()
 			got, err := r.Next()

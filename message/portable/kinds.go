@@ -55,13 +55,13 @@ var nestedKinds = []string{"json", "object", "array", "list", "map", "struct"}
 
 // fieldColumn returns the column of a field. The name may have the kind after a colon.
 func fieldColumn(name string) (column, error) {
-	field, kind := name, "string"
+	field, kind, exact := name, "string", false
 	if i := strings.LastIndexByte(name, ':'); i >= 0 {
 		given := strings.ToLower(strings.TrimSpace(name[i+1:]))
 		known, like := findKind(given)
 		switch {
 		case known != "":
-			field, kind = strings.TrimSpace(name[:i]), known
+			field, kind, exact = strings.TrimSpace(name[:i]), known, slices.Contains(exactKinds, given)
 		case slices.Contains(nestedKinds, given):
 			return column{}, fmt.Errorf("%w: a cell cannot be of kind %q; a column _fields has any fields as a JSON object, "+
 				"and %s:string is a text whose name has a colon", message.ErrValue, given, name)
@@ -74,7 +74,7 @@ func fieldColumn(name string) (column, error) {
 		return column{}, err
 	}
 	parse := kinds[kind]
-	return column{name: name, field: field, kind: kind, take: func(m *message.Message, cell []byte) error {
+	return column{name: name, field: field, kind: kind, exact: exact, take: func(m *message.Message, cell []byte) error {
 		v, problem := parse(string(cell))
 		if problem == "" {
 			return addField(m, field, v)
@@ -95,6 +95,11 @@ func ParseField(name, cell string) (message.Field, error) {
 	var m message.Message
 	if err := c.take(&m, []byte(cell)); err != nil {
 		return message.Field{}, err
+	}
+	if c.exact {
+		if err := exactCell(c.field, cell); err != nil {
+			return message.Field{}, err
+		}
 	}
 	return m.Fields[0], nil
 }

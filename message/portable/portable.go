@@ -69,12 +69,16 @@ type Remedy uint8
 
 // The remedies.
 const (
-	TryNothing   Remedy = iota
-	TryCSV              // the text seems to be CSV, or plain text
-	TryJSONLines        // the text seems to be JSON Lines
-	TryObjects          // the line is an object, but not one that a Writer writes
-	TrySeparator        // the separator of the cells is ambiguous
-	TryLines            // the line is JSON that fields cannot hold, but a body can
+	TryNothing     Remedy = iota
+	TryCSV                // the text seems to be CSV, or plain text
+	TryJSONLines          // the text seems to be JSON Lines
+	TryObjects            // the line is an object, but not one that a Writer writes
+	TrySeparator          // the separator of the cells is ambiguous
+	TryLines              // the line is JSON that fields cannot hold, but a body can
+	TryQuotes             // quotes may enclose a cell of several lines, or be text: see [Dialect]
+	TryQuotesText         // the quotes do not enclose cells, so they may be text
+	TryBackslashes        // backslashes may be escapes, or text
+	TryRounding           // a number has more digits than a float64
 )
 
 // Error says line, column and reason.

@@ -19,6 +19,8 @@ type Reader struct {
 	text      *usertext.Reader
 	in        *bufio.Reader // of text
 	format    Format
+	dialect   Dialect
+	exported  bool     // the columns are those of an export, so quotes and backslashes mean what a Writer means
 	separator byte     // of cells; 0 until it is known
 	spaced    bool     // a space follows each separator, and belongs to no cell
 	head      []byte   // the line with the names of the columns, without its end
@@ -105,6 +107,9 @@ func (r *Reader) object(line []byte) (*message.Message, error) {
 	if err != nil {
 		return nil, r.explain(line, r.wrong(0, err))
 	}
+	if at, err := r.exactLine(line); err != nil {
+		return nil, r.wrong(at, err)
+	}
 	return m, nil
 }
 
@@ -159,7 +164,11 @@ func (r *Reader) wrong(at int, err error) *Error {
 	}
 	before := r.raw[r.began:min(r.began+at, len(r.raw))]
 	lines := bytes.Count(before, []byte{'\n'})
-	return &Error{Line: r.line + lines, Column: at - bytes.LastIndexByte(before, '\n'), Err: err}
+	wrong := &Error{Line: r.line + lines, Column: at - bytes.LastIndexByte(before, '\n'), Err: err}
+	if errors.Is(err, errRounded) {
+		wrong.Try = TryRounding
+	}
+	return wrong
 }
 
 // located is a syntax error without its position, because the text before it names the
@@ -204,7 +213,7 @@ func (r *Reader) record() error {
 		if bytes.HasPrefix(r.raw[at:], byteOrderMark) {
 			r.began = at + len(byteOrderMark)
 		}
-		if r.format == CSV {
+		if r.encloses() {
 			quoted = endsInQuotes(r.raw[r.began:], max(began-r.began, 0), quoted, r.separator)
 		}
 		if !quoted {
@@ -212,7 +221,7 @@ func (r *Reader) record() error {
 			return nil
 		}
 		if err == io.EOF {
-			return &Error{Line: r.line, Err: errors.New("a cell in quotes is not closed")}
+			return r.mayBeText(&Error{Line: r.line, Err: errors.New("a cell in quotes is not closed")})
 		}
 		if r.raw[len(r.raw)-1] == '\n' {
 			r.next++

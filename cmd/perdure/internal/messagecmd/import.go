@@ -57,6 +57,9 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	format := cmd.Flags().String("format", "", "jsonl, csv, objects or lines; unless given, csv for .csv, .tsv and .tab files, and jsonl for others")
 	cmd.Flags().Var((*separator)(&o.Separator), "separator", "separator of the cells of CSV: a character, or tab; detected unless given")
+	cmd.Flags().StringVar((*string)(&o.Dialect.Quotes), "quotes", "", "what quotes mean in CSV: enclose a cell, or text; needed if they may join rows")
+	cmd.Flags().StringVar((*string)(&o.Dialect.Backslashes), "backslashes", "", `what backslashes mean in CSV: escape, as in \N and \n of databases, or text`)
+	cmd.Flags().BoolVar(&o.Dialect.RoundDecimals, "round-decimals", false, "round numbers that have more digits than a float64")
 	cmd.Flags().StringVar(&o.Subject, "subject", "", subjectUsage)
 	cmd.Flags().StringVar(&o.Session, "session", "", "file that records the progress; FILE.import unless given, none for -")
 	cmd.Flags().BoolVar(&o.Again, "new-session", false, "continue under a new publisher session if the servers have forgotten the old one")
@@ -68,12 +71,17 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 	dryRun := cmd.Flags().Bool("dry-run", false, "only read the file, and show its columns and first message")
 	output := cli.OutputFlag(cmd)
 	cli.Choices(cmd, "format", "jsonl", "csv", "objects", "lines")
+	cli.Choices(cmd, "quotes", string(portable.QuotesEnclose), string(portable.QuotesText))
+	cli.Choices(cmd, "backslashes", string(portable.BackslashesEscape), string(portable.BackslashesText))
 	return conn.Run(func(cmd *cobra.Command, args []string) (err error) {
 		if len(args) == 2 {
 			args = []string{"", args[0], args[1]}
 		}
 		if o.Format, err = portable.FindFormat(*format, args[2]); err != nil {
 			return cli.Usagef(cmd, "--format %w", err)
+		}
+		if err := o.Dialect.Validate(); err != nil {
+			return cli.Usagef(cmd, "--%w", err)
 		}
 		if _, err := subjectTemplate(cmd, o.Subject); err != nil {
 			return err
@@ -125,6 +133,11 @@ var formatFlags = map[portable.Remedy]string{
 	portable.TryObjects:   "; with --format objects each member becomes a field",
 	portable.TryLines:     "; with --format lines each line becomes a body",
 	portable.TrySeparator: "; name it with --separator",
+
+	portable.TryQuotes:      "; give --quotes text if each line is a row, or --quotes enclose if the cell has several lines",
+	portable.TryQuotesText:  "; if the quotes of this file are text, give --quotes text",
+	portable.TryBackslashes: "; give --backslashes text, or --backslashes escape; PostgreSQL's COPY needs that and --quotes text",
+	portable.TryRounding:    "; --round-decimals rounds all such numbers",
 }
 
 // withImportFlags adds to an error of the import the flag that may help.
