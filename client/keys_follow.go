@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/hook"
 	"github.com/perdure/perdure/message"
 )
 
@@ -31,8 +32,9 @@ type follower struct {
 	complete bool   // the application was told that it has all values
 	anew     bool   // the next event begins a snapshot that the application has not asked for
 
-	snapshots bool   // see WithNewSnapshots
-	mapID     uint64 // of the durable whose keys the application has; 0 if it is not known
+	snapshots bool        // see WithNewSnapshots
+	mapID     uint64      // of the durable whose keys the application has; 0 if it is not known
+	place     *hook.Place // where the application is, until a stream has opened there
 }
 
 type knownKey struct {
@@ -80,6 +82,7 @@ type keyEvent struct {
 	missed                uint64     // updates that this one replaces
 	anew                  bool       // see Delivery.NewSnapshot
 	until                 message.ID // at the end of the snapshot: the application has everything up to it
+	began                 uint64     // the store's last id when the snapshot began; only if the follower keeps no keys
 }
 
 // follow returns a follower that ends with life. The caller sets take, and runs its stream.
@@ -105,7 +108,7 @@ func (f *follower) again(err error) bool {
 		return false
 	}
 	f.request.AfterId, f.request.UntilId, f.request.Lineage, f.request.Complete = 0, 0, 0, false
-	f.round, f.mapID = f.round+1, 0
+	f.round, f.mapID, f.place = f.round+1, 0, nil
 	if f.snapshots {
 		f.complete, f.anew = false, true
 	}
@@ -129,14 +132,10 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 	case err != nil:
 		return nil, err
 	}
-	// A fork or a move changes the id, too. So only a follower that may read all values again at any time compares it.
-	if id := l.opened.GetDurableId(); id != 0 && (f.known != nil || f.snapshots) {
-		if f.mapID != 0 && f.mapID != id { // this durable knows nothing of the keys that went with the other
-			l.end()
-			f.again(ErrCompacted)
-			return nil, reopening{ErrCompacted}
-		}
-		f.mapID = id
+	if !f.continues(l.opened) { // this durable knows nothing of the keys that went with the other
+		l.end()
+		f.again(ErrCompacted)
+		return nil, reopening{ErrCompacted}
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
@@ -180,7 +179,7 @@ func (f *follower) serve(l *keysLink) error {
 func (f *follower) events(r *perdurepb.WatchKeysResponse) (events []keyEvent) {
 	for _, v := range r.GetValues() {
 		if f.known == nil {
-			events = append(events, keyEvent{KeyedValue: v})
+			events = append(events, keyEvent{KeyedValue: v, began: f.request.UntilId})
 			continue
 		}
 		k, known := f.known[v.GetKey()]

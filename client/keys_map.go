@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/hook"
 	"github.com/perdure/perdure/message"
 )
 
@@ -285,6 +286,7 @@ type watchConfig struct {
 	*perdurepb.WatchKeysRequest
 	snapshots bool
 	mapID     uint64
+	place     *hook.Place // nil unless the watch continues a snapshot
 }
 
 type watchOption func(*watchConfig)
@@ -337,9 +339,10 @@ func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery
 		}
 		f := follow(ctx, m.c.router.leaderOf(m.endpoint), r)
 		if f.snapshots = cfg.snapshots; f.snapshots {
-			f.known, f.mapID = nil, cfg.mapID
+			f.known, f.mapID, f.place = nil, cfg.mapID, cfg.place
 		}
-		if f.complete = r.AfterId != 0; f.complete && r.Start == perdurepb.WatchKeysRequest_START_REVISION {
+		f.complete = r.AfterId != 0 && cfg.place == nil
+		if f.complete && r.Start == perdurepb.WatchKeysRequest_START_REVISION {
 			r.Lineage = m.seen.watched.Load()
 		}
 		f.recreates = m.recreates

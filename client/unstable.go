@@ -13,6 +13,8 @@ func init() {
 	hook.EndAtRefusal = endAtRefusal
 	hook.ReceiveNow = (*Subscription).receiveNow
 	hook.InspectQueue = (*Admin).inspectQueue
+	hook.PlaceOf = Delivery.place
+	hook.AfterPlace = afterPlace
 }
 
 func withGatewaySettings(s hook.Settings) SubscribeOption {

@@ -1,4 +1,4 @@
-// Package unstable has two options and two calls of the client that only the AMQP gateway needs.
+// Package unstable has the options and calls of the client that only gateways need.
 //
 // This package is not offered to users, and may change in any version.
 //

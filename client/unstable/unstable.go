@@ -13,7 +13,12 @@ type Settings = hook.Settings
 // QueueState is the count of a queue, and the revision of its topology at the same moment.
 type QueueState = hook.QueueState
 
+// Place is where a watcher of a map is within the present values.
+type Place = hook.Place
+
 var (
+	placeOf      = hook.PlaceOf.(func(client.Delivery) Place)
+	afterPlace   = hook.AfterPlace.(func(Place) client.WatchOption)
 	with         = hook.With.(func(Settings) client.SubscribeOption)
 	endAtRefusal = hook.EndAtRefusal.(func() client.PublisherOption)
 	receiveNow   = hook.ReceiveNow.(func(*client.Subscription, context.Context) (client.Delivery, bool, QueueState, error))
@@ -36,3 +41,10 @@ func ReceiveNow(ctx context.Context, s *client.Subscription) (d client.Delivery,
 func InspectQueue(ctx context.Context, a *client.Admin, store, durable string) (QueueState, *client.DurableInfo, error) {
 	return inspectQueue(a, ctx, store, durable)
 }
+
+// PlaceOf returns where a watcher with [client.WithNewSnapshots] is after a delivery that comes before the end of its snapshot.
+func PlaceOf(d client.Delivery) Place { return placeOf(d) }
+
+// AfterPlace makes a watch yield the remaining present values, and then the end of the snapshot. If the watch cannot
+// continue there, it begins again as with [client.WithNewSnapshots].
+func AfterPlace(p Place) client.WatchOption { return afterPlace(p) }

@@ -76,6 +76,48 @@ func testPagesOfKeys(t *testing.T) {
 	v.Do("GET "+seats+"/keys?prefix=c", nil).Has("entries", "[]", "next", "")
 }
 
+func TestWatchContinuesWithinThePresentValues(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testWatchContinuesWithinThePresentValues)
+}
+
+func testWatchContinuesWithinThePresentValues(t *testing.T) {
+	_, v := single(t)
+	put := func(keys ...string) {
+		for _, key := range keys {
+			v.Do("PUT "+seats+"/keys/"+key, object{"body": 1})
+		}
+	}
+	for _, route := range []string{seats + "/watch", seats + "/watch?prefix=a"} {
+		after := func(id string) *stream { return openWatch(v.With("Last-Event-ID", id), route) }
+		put("a4", "a3", "a2", "a1", "a0")
+		v.Do("DELETE "+seats+"/keys/a0", nil) // before the watch, so no caller hears of it
+		first := openWatch(v, route)
+		first.expect("reset", "put a4", "put a3")
+		second := after(first.id)
+		second.expect("put a2", "put a1")
+		after(second.id).expect("ready")
+
+		// Keys on both sides of the position change while the caller is away.
+		v.Do("DELETE "+seats+"/keys/a4", nil)
+		put("a2", "a3")
+		third := after(first.id)
+		third.expect("put a1", "delete a4")
+		fourth := after(third.id)
+		fourth.expect("put a2", "put a3", "ready")
+		put("a5")
+		fourth.expect("put a5")
+
+		// Release 0.6 reads such an id without its mark.
+		after(strings.Replace(first.id, ".0", ".", 1)).expect("reset", "put a1")
+
+		v.Do("DELETE "+bills+"/durables/seats", nil)
+		put("a6")
+		after(first.id).expect("reset", "put a6", "ready")
+		v.Do("DELETE "+bills+"/durables/seats", nil)
+	}
+}
+
 func TestWatch(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testWatch)
@@ -93,10 +135,7 @@ func testWatch(t *testing.T) {
 	v.Do("PUT "+seats+"/keys/b", object{"body": 2})
 
 	late := openWatch(v, seats+"/watch?prefix=a")
-	if late.expect("reset", "put a1"); late.id != "" {
-		t.Errorf("a caller could resume within the present values, at %s", late.id)
-	}
-	late.expect("ready")
+	late.expect("reset", "put a1", "ready")
 	v.Do("DELETE "+seats+"/keys/a1", nil)
 	live.expect("delete a1")
 	v.Do("PUT "+seats+"/keys/a2", object{"body": 3})

@@ -11,9 +11,11 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/unstable"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -30,21 +32,27 @@ const resetEvent = "event: reset\nid:\ndata: {}\n\n"
 type events struct {
 	*call
 	lag     lag
-	ready   bool           // the caller has all present values, so it can resume after each event
+	ready   bool           // the caller has all present values
 	writing longlock.Mutex // comments come from another goroutine
 }
 
 func watch(ctx context.Context, c *call) (any, error) {
 	s := &events{call: c}
 	options := []client.WatchOption{client.WithPrefix(c.Text("prefix")), client.WithNewSnapshots()}
+	resumes := false
 	// A browser keeps the URL when it reconnects, so the header is newer.
 	if after := cmp.Or(c.r.Header.Get("Last-Event-ID"), c.Text("after")); after != "" {
-		v, mapID, err := parseEventID(after)
+		v, number, early, err := parseEventID(after)
 		if err != nil {
 			return nil, httpjson.Invalid("%.60q is not the id of an event; give the last one that you have seen, unchanged, or none for all present values", after)
 		}
-		if s.ready = v.Revision != 0; s.ready {
-			options = append(options, client.AfterVersion(v), client.WithMapID(mapID))
+		switch resumes = v.Revision != 0; {
+		case !resumes:
+		case early:
+			options = append(options, unstable.AfterPlace(unstable.Place{After: uint64(v.Revision), History: v.Lineage, Until: number}))
+		default:
+			s.ready = true
+			options = append(options, client.AfterVersion(v), client.WithMapID(number))
 		}
 	}
 	opening, cancel := c.bounded(ctx, 0)
@@ -64,7 +72,7 @@ func watch(ctx context.Context, c *call) (any, error) {
 	var commenting sync.WaitGroup
 	defer commenting.Wait()
 	defer s.end(nil)
-	if s.ready {
+	if resumes {
 		s.send([]byte(":\n\n"), true)
 	} else {
 		s.send([]byte(resetEvent), true)
@@ -114,8 +122,12 @@ func (s *events) pass(d client.Delivery) (err error) {
 			return err
 		}
 	}
-	if v := d.Version(); s.ready && v.Revision != 0 {
+	switch v := d.Version(); {
+	case v.Revision == 0:
+	case s.ready:
 		id = eventID(v, d.MapID())
+	default:
+		id = earlyEventID(unstable.PlaceOf(d))
 	}
 	if err := s.take(sizeOf(data)); err != nil {
 		return err
@@ -148,13 +160,19 @@ func (s *events) take(size int64) error {
 // eventID returns where a caller can resume. A version alone would also fit a later map of the same name.
 func eventID(v client.Version, mapID uint64) string { return fmt.Sprintf("%v.%x", v, mapID) }
 
-// parseEventID also takes the version of an entry.
-func parseEventID(id string) (v client.Version, mapID uint64, err error) {
+// earlyEventID returns where a caller can resume before ready. A leading zero after the point marks it. A server that
+// does not know the mark sees the id of an event from another lineage, and begins again with a reset.
+func earlyEventID(p unstable.Place) string {
+	return fmt.Sprintf("%v.0%x", client.Version{Revision: message.ID(p.After), Lineage: p.History}, p.Until)
+}
+
+// parseEventID returns the parts of an id. early says that it comes from earlyEventID. It also takes the version of an entry.
+func parseEventID(id string) (v client.Version, number uint64, early bool, err error) {
 	version, rest, found := strings.Cut(id, ".")
 	if v, err = client.ParseVersion(version); err == nil && found {
-		mapID, err = strconv.ParseUint(rest, 16, 64)
+		number, err = strconv.ParseUint(rest, 16, 64)
 	}
-	return v, mapID, err
+	return v, number, len(rest) > 1 && rest[0] == '0', err
 }
 
 func event(name, id string, data []byte) []byte {

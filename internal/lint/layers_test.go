@@ -104,7 +104,7 @@ var layers = []layer{
 	{"gateway/openapi/openapitest", nil},
 	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
-		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics")},
+		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics", "client/unstable")},
 	{"gateway/amqp/rabbit", of("gateway/amqp", "internal/passwords", "internal/usertext", "realm", "internal/amqp/queuename", "internal/amqp/pattern")},
 	{"internal/amqp/wire", nil},
 	{"gateway/amqp/internal/channelstate", of("internal/amqp/wire")},

@@ -3,7 +3,7 @@ package hook
 import "github.com/perdure/perdure/internal/rest"
 
 // Package client sets these functions. Package unstable describes them.
-var With, EndAtRefusal, ReceiveNow, InspectQueue any
+var With, EndAtRefusal, ReceiveNow, InspectQueue, PlaceOf, AfterPlace any
 
 // Settings are the options that only a gateway may choose. The zero value changes nothing.
 type Settings struct {
@@ -27,3 +27,10 @@ type QueueState struct {
 
 // Given reports whether the leader has sent a state. It sends one only for a queue, and a leader of release 0.4.0 never does.
 func (s QueueState) Given() bool { return s.Head != 0 }
+
+// Place is where a watcher of a map is within the present values.
+type Place struct {
+	After   uint64 // the revision of the last value that it has
+	Until   uint64 // the store's last id when the present values began
+	History uint64 // stands for the lineage of the store and the id of the map, and equals no lineage
+}
