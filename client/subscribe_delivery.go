@@ -24,6 +24,9 @@ type Delivery struct {
 var errNoDelivery = refusal(ErrInvalidArgument, nil, "this is the zero Delivery, not a received message")
 
 // ID returns the message's id in its store.
+//
+// Do not give it to another system as an idempotency key: a dead letter returns from a redrive with a
+// new id. Let the publisher put a key into the message, such as the number of an order.
 func (d Delivery) ID() message.ID { return d.id }
 
 // Stamp returns when the message was stored, by the clock of the cluster.

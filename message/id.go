@@ -17,6 +17,9 @@ const (
 // lower 48 a counter. Within one store and epoch, each id is one higher than the id
 // before. Ids of a later epoch are higher, and no two messages of a store have the
 // same id. Zero is not the id of any message.
+//
+// An id names a place in a store, and not what the message means. So it is no key for other
+// systems: a redrive, a link, an import and a repeated publish all give the same content a new id.
 type ID uint64
 
 // MakeID joins an epoch and a counter. It panics if the counter does not fit

@@ -11,8 +11,9 @@ import (
 )
 
 // charger charges a card. An order can be delivered more than once, so the payment provider gets its
-// id as an idempotency key.
-type charger func(ctx context.Context, order message.ID, card string, cents int64) error
+// number as an idempotency key. The id of the message would not do: a dead letter returns from a
+// redrive with a new id, and the card would be charged again.
+type charger func(ctx context.Context, number, card string, cents int64) error
 
 // billing bills orders. Any number of instances may run at once.
 type billing struct {
@@ -55,13 +56,14 @@ func runBilling(ctx context.Context, c *client.Client, charge charger) error {
 // wait. After the third error it becomes a dead letter.
 func (b *billing) bill(ctx context.Context, d client.Delivery) error {
 	customer := d.Key()
+	number, _ := d.Text("number")
 	card, hasCard := d.Text("card")
 	cents, hasCents := d.Int("cents")
-	if customer == "" || !hasCard || !hasCents {
-		log.Printf("order %v of %s is incomplete", d.ID(), customer)
-		return d.Reject("an order needs a key, a card and cents") // a dead letter at once: no retry can help
+	if customer == "" || number == "" || !hasCard || !hasCents {
+		log.Printf("order %s of %s is incomplete", number, customer)
+		return d.Reject("an order needs a key, a number, a card and cents") // a dead letter at once: no retry can help
 	}
-	if err := b.charge(ctx, d.ID(), card, cents); err != nil {
+	if err := b.charge(ctx, number, card, cents); err != nil {
 		return err
 	}
 
@@ -79,7 +81,7 @@ func (b *billing) bill(ctx context.Context, d client.Delivery) error {
 	}
 
 	// All of this happens, or nothing. So each order counts once and has one invoice, also after a crash.
-	invoice := (&message.Message{Key: customer}).SetInt("cents", cents).SetInt("total", total)
+	invoice := (&message.Message{Key: customer}).SetString("order", number).SetInt("cents", cents).SetInt("total", total)
 	_, err = b.c.Tx().
 		ExpectVersion(b.totals, customer, before.Version()).
 		Put(b.totals, customer, strconv.AppendInt(nil, total, 10)).
@@ -87,11 +89,12 @@ func (b *billing) bill(ctx context.Context, d client.Delivery) error {
 		Ack(d).
 		Commit(ctx)
 	if err == nil {
-		log.Printf("order %v of %s is billed: %d cents, %d in all", d.ID(), customer, cents, total)
+		log.Printf("order %s of %s is billed: %d cents, %d in all", number, customer, cents, total)
 	}
 	return err
 }
 
 func logFailure(d client.Delivery, err error) {
-	log.Printf("order %v of %s failed at try %d: %v", d.ID(), d.Key(), d.FailedDeliveries()+1, err)
+	number, _ := d.Text("number")
+	log.Printf("order %s of %s failed at try %d: %v", number, d.Key(), d.FailedDeliveries()+1, err)
 }

@@ -5,14 +5,15 @@ package main
 import (
 	"context"
 	_ "embed"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -75,7 +76,7 @@ func TestOrdersAreBilledOrSetAside(t *testing.T) {
 	// The totals show the order: Ada's second order has waited for the retry of her first.
 	c := servers.Connect(t)
 	expect(ctx, t, c, "invoices", "mailing", invoice, "ada pays 1200 of 1200", "ada pays 300 of 1500", "bob pays 800 of 800")
-	expect(ctx, t, c, "failed", "support", letter, "bob: the card has expired", "cy: an order needs a key, a card and cents")
+	expect(ctx, t, c, "failed", "support", letter, "bob: the card has expired", "cy: an order needs a key, a number, a card and cents")
 	stop()
 	check(t, <-ended)
 	for m, err := range c.Browse(ctx, "orders") {
@@ -89,9 +90,40 @@ func TestStopLetsAPaymentFinish(t *testing.T) {
 	check(t, place(ctx, c, order("ada", "good", 100)))
 	running, stop := context.WithCancel(ctx)
 	defer stop()
-	check(t, runBilling(running, c, func(ctx context.Context, _ message.ID, _ string, _ int64) error {
+	check(t, runBilling(running, c, func(ctx context.Context, _, _ string, _ int64) error {
 		stop() // the signal comes in the middle of the payment
 		return ctx.Err()
 	}))
 	expect(ctx, t, c, "invoices", "mailing", invoice, "ada pays 100 of 100")
+}
+
+func TestRedrivenOrderKeepsItsIdempotencyKey(t *testing.T) {
+	ctx, servers := start(t)
+	c := servers.Connect(t)
+	placed := order("ada", "good", 100)
+	check(t, place(ctx, c, placed))
+	number, _ := placed.Get("number")
+	want, _ := number.AsString()
+	running, stop := context.WithCancel(ctx)
+	defer stop()
+	var repaired atomic.Bool
+	ended := make(chan error, 1)
+	go func() {
+		ended <- runBilling(running, c, func(_ context.Context, key, _ string, _ int64) error {
+			if key != want {
+				t.Errorf("the provider got the key %q, want %q", key, want)
+			}
+			if !repaired.Load() {
+				return errors.New("the answer has timed out")
+			}
+			return nil
+		})
+	}()
+	expect(ctx, t, c, "failed", "support", letter, "ada: the answer has timed out")
+	repaired.Store(true)
+	_, err := c.Admin().RedriveDeadLetters(ctx, "failed", client.Letters{}, "")
+	check(t, err)
+	expect(ctx, t, c, "invoices", "mailing", invoice, "ada pays 100 of 100")
+	stop()
+	check(t, <-ended)
 }

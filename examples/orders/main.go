@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"flag"
 	"log"
@@ -37,7 +38,7 @@ func run(ctx context.Context, servers string) error {
 		order("ada", "good", 300), // waits for her first order
 		order("bob", "expired", 500),
 		order("bob", "good", 800), // waits until his first order is a dead letter
-		(&message.Message{Key: "cy"}).SetString("card", "good"),
+		(&message.Message{Key: "cy"}).SetString("number", rand.Text()).SetString("card", "good"),
 	)
 	if err != nil {
 		return err
@@ -45,9 +46,9 @@ func run(ctx context.Context, servers string) error {
 	return runBilling(ctx, c, new(bank).charge)
 }
 
-// order returns an order. The customer is its key.
+// order returns an order. The customer is its key. It gets its number here, once, and keeps it in every copy.
 func order(customer, card string, cents int64) *message.Message {
-	return (&message.Message{Key: customer}).SetString("card", card).SetInt("cents", cents)
+	return (&message.Message{Key: customer}).SetString("number", rand.Text()).SetString("card", card).SetInt("cents", cents)
 }
 
 // place stores all orders, or none.
@@ -63,8 +64,8 @@ func place(ctx context.Context, c *client.Client, orders ...*message.Message) er
 // bank stands in for a payment provider.
 type bank struct{ asked sync.Map }
 
-func (b *bank) charge(_ context.Context, order message.ID, card string, _ int64) error {
-	switch _, again := b.asked.LoadOrStore(order, true); {
+func (b *bank) charge(_ context.Context, number, card string, _ int64) error {
+	switch _, again := b.asked.LoadOrStore(number, true); {
 	case card == "expired":
 		return errors.New("the card has expired")
 	case card == "busy" && !again:
