@@ -39,6 +39,8 @@ var (
 
 	// ErrNoReplier means that no durable wants a request, so no subscriber will receive it.
 	ErrNoReplier = newSentinel("NO_REPLIER", "no durable wants the request")
+	// ErrRejected means that a subscriber has received a request, and has rejected it. The text of the error ends with its reason.
+	ErrRejected = newSentinel("REJECTED", "a subscriber has rejected the request")
 
 	// ErrNotFound matches each of ErrNoSuchEndpoint, ErrNoSuchStore, ErrNoSuchDurable,
 	// ErrNoSuchCluster, ErrNoSuchLoad and ErrNoSuchFile.

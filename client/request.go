@@ -30,8 +30,8 @@ const (
 // if it cannot store the request within five seconds.
 //
 // ErrOutcomeUnknown, joined with the cause, means that no reply came, but a subscriber may have
-// processed the request. After any other error no subscriber gets it. ErrNoReplier means that no
-// durable wants the request.
+// processed the request. ErrRejected means that a subscriber has answered with [Delivery.Reject].
+// After any other error no subscriber gets it. ErrNoReplier means that no durable wants the request.
 func (c *Client) Request(ctx context.Context, endpoint string, m *message.Message) (message.Message, error) {
 	return c.request(ctx, replyKey{endpoint: endpoint}, m)
 }
@@ -120,26 +120,29 @@ func awaitReply(ctx context.Context, answer <-chan replyAnswer, err error) (mess
 	if err == nil {
 		select {
 		case a := <-answer:
-			return decodeReply(a.batch)
+			return decodeReply(a)
 		case <-ctx.Done():
 			err = unknown(fmt.Errorf("the request was stored, but no reply came: %w", context.Cause(ctx)))
 		}
 	}
 	select {
 	case a := <-answer: // a reply may overtake the confirmation of its request
-		return decodeReply(a.batch)
+		return decodeReply(a)
 	default:
 		return message.Message{}, err
 	}
 }
 
-func decodeReply(batch []byte) (m message.Message, err error) {
-	b, err := message.ParseBatch(batch)
+func decodeReply(a replyAnswer) (m message.Message, err error) {
+	b, err := message.ParseBatch(a.batch)
 	if err == nil {
 		m, err = b.Message(0)
 	}
 	if err != nil {
 		return m, unknown(refusal(ErrBatchCorrupt, err, "the reply does not decode: %v", err))
+	}
+	if a.rejected {
+		return message.Message{}, rejectedFor(m.Body)
 	}
 	return m, nil
 }

@@ -38,7 +38,7 @@ func (c *Client) RequestToOnce(ctx context.Context, key, subject string, m *mess
 // requestOnce publishes the only request of s under its key, and waits for the reply. It ends s.
 func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply message.Message, err error) {
 	defer func() {
-		if err == nil {
+		if err == nil || errors.Is(err, ErrRejected) {
 			_ = s.Close(ctx) // it confirms the reply, and never fails
 		}
 		s.stop(ErrClosed) // without a farewell, so the replier waits for a repeat

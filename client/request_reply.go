@@ -65,8 +65,24 @@ func (c *Client) Reply(ctx context.Context, r LeaseReceipt, m *message.Message) 
 	if !r.IsRequest() {
 		return false, notARequest(r.ID, r.Durable)
 	}
+	inbox, request := r.requester()
+	return c.reply(ctx, r.Endpoint, r.ID, inbox, request, m)
+}
+
+// requester returns the address of the inbox, and the number of the request. The receipt must be that of a request.
+func (r LeaseReceipt) requester() (inbox []byte, request uint64) {
 	b := []byte(r.replyTo)
-	return c.reply(ctx, r.Endpoint, r.ID, b[:perdurepb.InboxAddressSize], binary.BigEndian.Uint64(b[perdurepb.InboxAddressSize:]), m)
+	return b[:perdurepb.InboxAddressSize], binary.BigEndian.Uint64(b[perdurepb.InboxAddressSize:])
+}
+
+func encodeReply(request uint64, m *message.Message) (*perdurepb.Reply, error) {
+	var b message.Builder
+	b.SetMaxMessageSize(message.HardMaxMessageSize) // the server checks the limit of the store
+	if err := b.Add(m); err != nil {
+		return nil, encodingError(err)
+	}
+	batch, _ := b.Finish(message.Options{}, nil)
+	return &perdurepb.Reply{Request: request, Batch: batch}, nil
 }
 
 func notARequest(id message.ID, durable string) error {
@@ -78,19 +94,17 @@ func (c *Client) reply(ctx context.Context, endpoint string, id message.ID, inbo
 	if m == nil {
 		return false, errNilMessage
 	}
-	var b message.Builder
-	b.SetMaxMessageSize(message.HardMaxMessageSize) // the server checks the limit of the store
-	if err := b.Add(m); err != nil {
-		return false, encodingError(err)
+	r, err := encodeReply(request, m)
+	if err != nil {
+		return false, err
 	}
-	batch, _ := b.Finish(message.Options{}, nil)
 	s, err := c.replyStream(replyKey{endpoint: endpoint})
 	if err != nil {
 		return false, err
 	}
 	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, ErrTimeout)
 	defer cancel()
-	if confirmed, err = s.reply(ctx, inbox, &perdurepb.Reply{Request: request, Batch: batch}); err != nil {
+	if confirmed, err = s.reply(ctx, inbox, r); err != nil {
 		return false, during(err, "reply to message %v of %q", id, s.endpoint)
 	}
 	return confirmed, nil

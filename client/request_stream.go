@@ -51,13 +51,17 @@ type replyStream struct {
 		replaced chan struct{} // closed when link changes
 		down     error         // why the last attempt to connect failed
 		expected map[uint64]chan replyAnswer
+
+		rejections int           // that are under way
+		told       chan struct{} // closed when they have ended; nil before the first
 	}
 }
 
 // replyAnswer is what a caller waits for: a reply, or the outcome of one.
 type replyAnswer struct {
-	batch   []byte
-	outcome *perdurepb.ReplyOutcome
+	batch    []byte
+	rejected bool // the batch has the reason
+	outcome  *perdurepb.ReplyOutcome
 }
 
 // replyLink is one stream of a replyStream.
@@ -112,6 +116,7 @@ func (s *replyStream) uses() string { return s.endpoint }
 // Close confirms the last replies and tells the server that the requester will not return, so that no
 // replier waits for it.
 func (s *replyStream) Close(context.Context) error {
+	s.awaitRejections()
 	s.closed.Do(func() { close(s.closing) })
 	s.mu.Lock()
 	l := s.mu.link
@@ -231,6 +236,7 @@ func (s *replyStream) receive(l *replyLink) error {
 			l.received.Add(1) // first, because the caller may close the client at once
 			l.wake.nudge()
 			s.answer(r.GetRequest(), replyAnswer{batch: r.GetBatch()})
+			s.answer(rejectionOf(r.GetRequest()), replyAnswer{batch: r.GetBatch(), rejected: true}) // only one of both is expected
 		}
 		for _, o := range frame.GetOutcomes() {
 			s.answer(o.GetTicket(), replyAnswer{outcome: o})

@@ -361,3 +361,53 @@ func testRequestPermissions(t *testing.T) {
 	apply("subscribe")
 	r.finish(d, wait)
 }
+
+func TestRejectedRequestAnswersItsCaller(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRejectedRequestAnswersItsCaller)
+}
+
+func testRejectedRequestAnswersItsCaller(t *testing.T) {
+	r := newRequestRig(t)
+	reject := func(d client.Delivery, reason string) {
+		t.Helper()
+		if err := d.Reject(reason); err != nil {
+			t.Fatal(err)
+		}
+	}
+	refused := func(wait func() (string, error), says string) {
+		t.Helper()
+		_, err := wait()
+		if !errors.Is(err, client.ErrRejected) || errors.Is(err, client.ErrOutcomeUnknown) {
+			t.Fatalf("Request: %v; want ErrRejected", err)
+		}
+		if !strings.Contains(err.Error(), says) {
+			t.Errorf("Request: %v; want %q", err, says)
+		}
+	}
+	d, wait := r.begin(r.ctx, r.c)
+	reject(d, "we have no soup")
+	refused(wait, `"we have no soup"`)
+
+	// Only the first settlement counts.
+	d, wait = r.begin(r.ctx, r.c)
+	if err := d.AckSync(r.ctx); err != nil {
+		t.Fatal(err)
+	}
+	reject(d, "too late")
+	time.Sleep(time.Second)
+	r.finish(d, wait)
+
+	// The replier ends at once.
+	if err := r.s.Close(r.ctx); err != nil {
+		t.Fatal(err)
+	}
+	replier := r.Connect(t)
+	r.s = must[*client.Subscription](t)(replier.Subscribe(r.ctx, "kitchen"))
+	d, wait = r.begin(r.ctx, r.c)
+	reject(d, "")
+	if err := replier.Close(r.ctx); err != nil {
+		t.Fatal(err)
+	}
+	refused(wait, "without a reason")
+}

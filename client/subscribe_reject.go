@@ -19,6 +19,8 @@ var rejected = func() *syncAck {
 // leader is lost before it has moved the message, the message may be delivered
 // again. Reject returns ErrUnsupported if a server of the cluster runs an earlier version; then use
 // Nack or Ack.
+//
+// If the message is a request, its caller gets ErrRejected with the reason, unless Shed came first.
 func (d Delivery) Reject(reason string) error {
 	if d.c == nil {
 		return errNoDelivery
@@ -26,7 +28,30 @@ func (d Delivery) Reject(reason string) error {
 	if d.event() != nil {
 		return refusal(ErrInvalidArgument, nil, "durable %s has no dead letters; delete the key through a map", d.Durable())
 	}
-	return d.c.sub.settle(d, &nack{reject: true, reason: boundedReason(reason)})
+	s, back := d.c.sub, &nack{reject: true, reason: boundedReason(reason)}
+	inbox, request, isRequest := parseReplyTo(s.unsettledReplyTo(d))
+	if err := s.settle(d, back); err != nil {
+		return err
+	}
+	// The nack has an id if it is sent. Otherwise the message was settled before, or another subscriber may have it.
+	if isRequest && back.first != 0 {
+		s.c.answerRejected(s.endpoint, inbox, request, back.reason)
+	}
+	return nil
+}
+
+// unsettledReplyTo returns the header of a request, or "" if the content of the message may be gone.
+func (s *Subscription) unsettledReplyTo(d Delivery) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if d.c.passed || d.c.wasShed(d.pos) {
+		return ""
+	}
+	if d.c.marked(d.pos) {
+		return ""
+	}
+	text, _ := d.Header(replyHeader)
+	return strings.Clone(text)
 }
 
 // boundedReason makes a reason that the server accepts: valid UTF-8 of at most maxReason bytes.

@@ -135,6 +135,7 @@ func (c *Client) settleAndTake(ctx context.Context, key takeKey, settlements []S
 		results, taken, err = s.await(ctx, settle, take)
 		// The stream was another caller's, and its refusal may be older than this call.
 		if err == nil || !again || !joined || !s.refusedUnsent(settle, take) {
+			c.answerSettled(key.endpoint, settlements, results)
 			return results, taken, err
 		}
 	}
@@ -154,7 +155,7 @@ type grant struct {
 	ordered        bool
 }
 
-// ID returns the message's id in its store.
+// ID returns the message's id in its store. It is no key for other systems: see [Delivery.ID].
 func (t Taken) ID() message.ID { return t.d.ID() }
 
 // Stamp returns when the message was stored, by the clock of the cluster.

@@ -55,6 +55,10 @@ func Reject(r LeaseReceipt, reason string) Settlement {
 	return Settlement{receipt: r, verb: perdurepb.LeaseSettlement_VERB_REJECT, reason: boundedReason(reason)}
 }
 
+func (s *Settlement) rejectsRequest() bool {
+	return s.verb == perdurepb.LeaseSettlement_VERB_REJECT && s.receipt.IsRequest()
+}
+
 // Settle settles taken messages of one durable, and waits until the cluster has stored that. Any client may have
 // taken them, with any number of takes. Each settlement has a result of its own:
 //

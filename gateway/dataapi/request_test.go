@@ -4,6 +4,7 @@ package dataapi
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -82,4 +83,21 @@ func testUsersDoNotShareTheRepliesOfAKey(t *testing.T) {
 	}
 	// A reason is only a note, so a settlement with half of a character succeeds.
 	worker.Do("POST "+kitchen+"/settle", `{"nack": ["`+taken["cook"].Receipt+`"], "reason": "cut \ud83d"}`).Has("failed", "0")
+}
+
+func TestRejectedRequestAnswersItsCaller(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, testRejectedRequestAnswersItsCaller)
+}
+
+func testRejectedRequestAnswersItsCaller(t *testing.T) {
+	_, v := single(t)
+	// The second reason is too large for a message of the store.
+	for _, reason := range []string{"we have no soup", "we have no soup" + strings.Repeat("!", 1009)} {
+		for _, caller := range []visitor{v, v.With("Idempotency-Key", reason[len(reason)-1:])} {
+			asking := caller.Later("POST "+orders+"/requests", `{"message": {"body": "soup"}}`)
+			v.Do("POST "+kitchen+"/settle", object{"reject": []string{take(v, 1)[0].Receipt}, "reason": reason}).Has("failed", "0")
+			(<-asking).Refused(409, "REJECTED", "we have no soup")
+		}
+	}
 }
