@@ -28,6 +28,9 @@ func run() error {
 	if servers := os.Getenv(engineVariable); servers != "" {
 		return engineProcess(ctx, servers, os.Args[1])
 	}
+	if data := os.Getenv(serverVariable); data != "" {
+		return serverProcess(ctx, data, os.Args[1])
+	}
 	return play(ctx, os.Stdout)
 }
 

@@ -1,3 +1,5 @@
+//go:build integration
+
 package main
 
 import (
@@ -6,12 +8,10 @@ import (
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/perdure/perdure/internal/testtier"
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(engineVariable) != "" {
+	if os.Getenv(engineVariable) != "" || os.Getenv(serverVariable) != "" {
 		main()
 		return
 	}
@@ -19,7 +19,6 @@ func TestMain(m *testing.M) {
 }
 
 func TestScenario(t *testing.T) {
-	testtier.Long(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	var out strings.Builder

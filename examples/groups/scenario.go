@@ -18,6 +18,7 @@ func play(ctx context.Context, out io.Writer) (err error) {
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	s := &stage{out: out, engines: map[string]*process{}, events: make(chan func()), began: map[string]string{}, completed: map[string]string{}}
+	s.servers = map[string]*node{}
 	s.ctx, s.fail = context.WithCancelCause(ctx)
 	defer s.close()
 	s.say("Starting three servers and six engines.")

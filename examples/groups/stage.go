@@ -12,7 +12,6 @@ import (
 	"sync"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/message"
 )
 
@@ -22,14 +21,15 @@ var definition []byte
 // stage has the processes of the scenario, and records what they do. Its first error ends ctx, and the
 // methods do nothing after that.
 type stage struct {
-	ctx     context.Context
-	fail    context.CancelCauseFunc
-	out     io.Writer
-	servers *fleet.Fleet
-	c       *client.Client
-	engines map[string]*process
-	events  chan func() // from the readers of engines and results; until runs them
-	readers sync.WaitGroup
+	ctx       context.Context
+	fail      context.CancelCauseFunc
+	out       io.Writer
+	servers   map[string]*node
+	addresses string // of the servers, for clients
+	c         *client.Client
+	engines   map[string]*process
+	events    chan func() // from the readers of engines and results; until runs them
+	readers   sync.WaitGroup
 
 	jobs      int               // that were published
 	began     map[string]string // by job: the engine that began it last
@@ -58,21 +58,12 @@ func (s *stage) say(format string, args ...any) {
 	}
 }
 
-// open builds perdure, starts the servers, and follows the results.
-func (s *stage) open(dir string) error {
-	binary, err := fleet.Program(s.ctx, dir)
-	if err != nil {
+// open starts the servers, and follows the results.
+func (s *stage) open(dir string) (err error) {
+	if err := s.startServers(dir, "s1", "s2", "s3"); err != nil {
 		return err
 	}
-	ports, err := fleet.FreePorts(3)
-	if err != nil {
-		return err
-	}
-	s.servers = fleet.New(binary, os.Environ(), dir, ports)
-	if err := s.servers.StartAll(s.ctx); err != nil {
-		return err
-	}
-	if s.c, err = client.Connect(s.ctx, s.servers.Connect()); err != nil {
+	if s.c, err = client.Connect(s.ctx, s.addresses); err != nil {
 		return err
 	}
 	if _, err := s.c.Admin().ApplyRealm(s.ctx, definition, "realm.yaml"); err != nil {
@@ -94,13 +85,13 @@ func (s *stage) open(dir string) error {
 }
 
 func (s *stage) close() {
-	s.fail(nil) // that kills the engines
+	s.fail(nil) // that kills the engines and the servers
 	s.readers.Wait()
 	if s.c != nil {
 		_ = s.c.Close(s.ctx) // everything is confirmed
 	}
-	if s.servers != nil {
-		s.servers.Kill()
+	for _, n := range s.servers {
+		_ = n.cmd.Wait() // it was killed
 	}
 }
 
@@ -128,7 +119,7 @@ func (s *stage) start(names ...string) {
 		self, err := os.Executable()
 		s.check(err)
 		p := &process{cmd: exec.CommandContext(s.ctx, self, name), owes: true}
-		p.cmd.Env, p.cmd.Stderr = append(os.Environ(), engineVariable+"="+s.servers.Connect()), os.Stderr
+		p.cmd.Env, p.cmd.Stderr = append(os.Environ(), engineVariable+"="+s.addresses), os.Stderr
 		p.in, err = p.cmd.StdinPipe()
 		s.check(err)
 		out, err := p.cmd.StdoutPipe()
@@ -190,9 +181,9 @@ func (s *stage) killLeader() string {
 		if !s.check(err) {
 			return ""
 		}
-		if n := s.servers.Node(status.Clusters[0].Leader); n != nil {
-			s.check(n.Kill())
-			return n.Name
+		if leader := status.Clusters[0].Leader; s.servers[leader] != nil {
+			s.check(s.servers[leader].cmd.Process.Kill())
+			return leader
 		}
 	}
 }

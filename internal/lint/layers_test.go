@@ -156,7 +156,7 @@ var layers = []layer{
 	{"cmd/perdure/internal/topcmd", of("cmd/perdure/internal/cli", "client", "internal/usertext", "internal/amqp/storename")},
 	{"cmd/perdure/internal/opscmd", of("internal/findings", "cmd/perdure/internal/cli", "client", "server", "realm", "api/perdure/v1", "client/backup/backups", "internal/certs", "internal/loglevel", "cmd/perdure/internal/reasons", "internal/usertext",
 		"internal/amqp/deadletter", "internal/amqp/queuename")},
-	{"examples/...", of("client", "message", "internal/fleet")},
+	{"examples/...", of("client", "message", "embedded", "server")},
 	{"cmd/perdure/internal/democmd", of("cmd/perdure/internal/cli", "client", "message", "internal/fleet", "internal/flights")},
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("cmd/perdure/internal/...", "client/backup/backups", "embedded", "server", "internal/fleet", "internal/loglevel")},
