@@ -1,6 +1,7 @@
 package opscmd
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +26,9 @@ func (e *examination) backsUp() bool {
 
 // production is the checklist for production. Each item may be a choice, so it is only a note. The check
 // security says where TLS is missing. backsUp says that a server backs up the whole realm, away from its own disk.
-func (r *report) production(definition *realm.Realm, s *client.Status, backsUp bool) {
+//
+// It asks for no max_deliveries beside key_order, because later messages of a key pass a dead letter. ordered is from orderedDurables.
+func (r *report) production(definition *realm.Realm, s *client.Status, backsUp bool, ordered map[string]bool) {
 	var unlimited, endless, unsaved []string
 	stores, virtual := map[string]*realm.Store{}, definition.VirtualStores()
 	for _, c := range definition.Clusters {
@@ -41,20 +44,53 @@ func (r *report) production(definition *realm.Realm, s *client.Status, backsUp b
 				unlimited = append(unlimited, store.Name)
 			}
 			for _, d := range store.Durables {
-				if !d.Kind.Current() && d.MaxDeliveries == 0 {
+				if d.Kind.Current() || d.KeyOrder {
+					continue
+				}
+				if d.MaxDeliveries == 0 {
 					endless = append(endless, store.Name+"/"+d.Name)
 				}
 			}
 		}
 	}
 	created, unread := subscribed(s, stores, virtual)
+	created = slices.DeleteFunc(created, func(name string) bool { return ordered[name] })
 	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
 		"set max_deliveries, for durables that subscribers create in a template or as their own rules", append(endless, created...))
 	r.lacking("durable", "no subscriber, so messages pile up", "start the subscribers, or delete durables that nobody needs", unread)
 	r.virtualHosts(definition.VirtualHosts, s)
 	r.lacking("cluster", "no scheduled backups that outlive the servers", backupAdvice, unsaved)
-	r.otherwise("production", "stores have limits, durables have max_deliveries and subscribers, and backups are scheduled")
+	r.otherwise("production", "stores have limits, durables have subscribers and max_deliveries or key_order, and backups are scheduled")
+}
+
+// orderedDurables returns the durables without max_deliveries that subscribers have created, and that may have key_order.
+// The status does not have that rule. A durable that gets no answer counts too, so that doctor gives no harmful advice.
+func orderedDurables(ctx context.Context, definition *realm.Realm, s *client.Status,
+	describe func(ctx context.Context, store, name string) (*client.DurableInfo, error),
+) map[string]bool {
+	ordered, virtual := map[string]bool{}, definition.VirtualStores()
+	ask := func(store string, d client.DurableStatus) {
+		if !d.Dynamic || d.MaxDeliveries != 0 {
+			return
+		}
+		if d.Type != realm.Shared.String() {
+			return
+		}
+		info, err := describe(ctx, store, d.Name)
+		ordered[store+"/"+d.Name] = err != nil || info.Rules.KeyOrder
+	}
+	for _, c := range s.Clusters {
+		for _, store := range c.Stores {
+			if virtual[store.Name] != nil {
+				continue
+			}
+			for _, d := range store.Durables {
+				ask(store.Name, d)
+			}
+		}
+	}
+	return ordered
 }
 
 // virtualHosts is the part of the checklist for AMQP. It leaves out the topology and the dead letters, which have no settings.

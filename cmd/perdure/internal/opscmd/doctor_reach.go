@@ -55,8 +55,9 @@ func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answer
 type examination struct {
 	servers []client.Diagnosis
 	status  *client.Status
-	realm   *realm.Realm // nil if there is no definition, or it is not known
-	given   []string     // the addresses with which the command has connected
+	realm   *realm.Realm    // nil if there is no definition, or it is not known
+	given   []string        // the addresses with which the command has connected
+	ordered map[string]bool // see orderedDurables
 }
 
 func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e examination, err error) {
@@ -72,6 +73,9 @@ func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e ex
 	ctx, cancel = context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
 	e.realm, _ = cli.Definition(ctx, c, 0, "")
+	if e.realm != nil {
+		e.ordered = orderedDurables(ctx, e.realm, e.status, c.Admin().Durable)
+	}
 	return e, nil
 }
 

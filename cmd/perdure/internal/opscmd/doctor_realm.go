@@ -30,7 +30,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 	r.quorums(e.status)
 	r.warnings(e.status)
 	if e.realm != nil {
-		r.production(e.realm, e.status, e.backsUp())
+		r.production(e.realm, e.status, e.backsUp(), e.ordered)
 		r.defaults(e.realm)
 		r.sites(e)
 	}

@@ -229,7 +229,7 @@ clusters:
 			{Name: "made", Type: "standard", Dynamic: true, Subscribers: 1}, {Name: "of-t", Type: "shared", Dynamic: true, Subscribers: 1},
 		}}}},
 		{Stores: []client.StoreStatus{{Name: "a", Durables: []client.DurableStatus{{Name: "unknown", Type: "shared"}}}}},
-	}}, false)
+	}}, false, nil)
 	var got []string
 	for _, f := range r.Findings {
 		got = append(got, f.Text)
@@ -243,6 +243,35 @@ clusters:
 		t.Errorf("want only the notes %q:\n%s", want, r.text(0))
 	}
 	diagnose(t, "production note : 1 store has no limit", "--connect", admit(t, func(w *ward) { w.defines = "stores: [{name: s}]" }))
+}
+
+func TestChecklistAdvisesNoDeadLettersBesideKeyOrder(t *testing.T) {
+	definition, err := realm.Parse("", []byte(`realm: r
+clusters:
+  - name: main
+    services: [{name: a, server: s1}]
+    stores: [{name: s, message_limit: 9, durables: [{name: ledger, type: shared, key_order: true}]}]
+`))
+	if err != nil {
+		t.Fatal(err)
+	}
+	store := client.StoreStatus{Name: "s"}
+	for _, name := range []string{"ordered", "plain", "unknown"} {
+		store.Durables = append(store.Durables, client.DurableStatus{Name: name, Type: "shared", Dynamic: true})
+	}
+	status := &client.Status{Clusters: []client.ClusterStatus{{Stores: []client.StoreStatus{store}}}}
+	ordered := orderedDurables(t.Context(), definition, status, func(_ context.Context, _, name string) (*client.DurableInfo, error) {
+		if name == "unknown" {
+			return nil, client.ErrNoLeader
+		}
+		return &client.DurableInfo{Rules: client.Rules{KeyOrder: name == "ordered"}}, nil
+	})
+	r := &report{}
+	r.production(definition, status, true, ordered)
+	const want = "1 durable has no max_deliveries, so a message that always fails is delivered for ever: s/plain"
+	if len(r.Findings) != 1 || r.Findings[0].Text != want {
+		t.Errorf("want only the note %q:\n%s", want, r.text(0))
+	}
 }
 
 func TestDoctorMissesTheAMQPListener(t *testing.T) {
@@ -267,7 +296,7 @@ amqp: {vhosts: [{name: /, cluster: main}, {name: shop, cluster: main, byte_limit
 		{Name: "amqp", Durables: []client.DurableStatus{{Name: "a#b#tej7m2ec6e-2", Type: "shared", Dynamic: true, Subscribers: 1}}},
 		{Name: "amqp.shop", Durables: []client.DurableStatus{{Name: "parked#tej7m2ec6e-3", Type: "shared", Dynamic: true, MaxDeliveries: 3}}},
 		{Name: "amqp-letters", Durables: []client.DurableStatus{{Name: "letters", Type: "shared"}}},
-	}}}}, true)
+	}}}}, true, nil)
 	var got []string
 	for _, f := range r.Findings {
 		got = append(got, f.Text)
