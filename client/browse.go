@@ -22,6 +22,7 @@ type browseConfig struct {
 	request *perdurepb.BrowseRequest
 	newest  bool       // first
 	last    message.ID // with newest: the highest id; 0 is no limit
+	dropped func(first message.ID)
 	errs    []error
 }
 
@@ -62,6 +63,12 @@ func Limit(messages int) BrowseOption {
 		}
 		c.request.Limit = uint64(messages)
 	})
+}
+
+// OnDropped calls tell before the first message if the store's retention has dropped the start that [FromID] or [FromTime] names.
+// first is the oldest message that it retains. Of those before, Browse reads only what a durable still wants.
+func OnDropped(tell func(first message.ID)) BrowseOption {
+	return browseOption(func(c *browseConfig) { c.dropped = tell })
 }
 
 // Stale allows that messages are missing which were confirmed within the given time before the
@@ -217,7 +224,7 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 		if cfg.newest {
 			err = c.browseBackwards(ctx, endpoint, &cfg, yield)
 		} else {
-			_, err = c.browse(ctx, endpoint, cfg.request, yield)
+			_, err = (&browser{request: cfg.request, yield: yield, dropped: cfg.dropped}).read(ctx, c, endpoint)
 		}
 		if err != nil {
 			yield(Stored{}, during(err, "browse %s", endpoint))
@@ -230,6 +237,7 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 type browser struct {
 	request *perdurepb.BrowseRequest
 	yield   func(Stored, error) bool
+	dropped func(first message.ID) // may be nil
 }
 
 // browseLink is the stream of one server.
@@ -255,8 +263,13 @@ type browseFrame struct {
 // browse yields the messages of a request, which it completes and changes. At the end, and after yield has
 // returned false, it returns the last server's description of the store.
 func (c *Client) browse(ctx context.Context, endpoint string, r *perdurepb.BrowseRequest, yield func(Stored, error) bool) (*perdurepb.BrowseOpened, error) {
+	return (&browser{request: r, yield: yield}).read(ctx, c, endpoint)
+}
+
+// read is the work of [Client.browse].
+func (b *browser) read(ctx context.Context, c *Client, endpoint string) (*perdurepb.BrowseOpened, error) {
+	r := b.request
 	r.Endpoint, r.Name, r.Process = endpoint, c.cfg.name, c.process
-	b := browser{r, yield}
 	stream := resumable[*browseLink]{
 		target: c.router.leaderOf(endpoint), life: ctx, open: b.openLink, serve: b.serve,
 		resuming: func(err error) {
@@ -298,6 +311,10 @@ func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
 // serve yields the messages of one link. It returns nil at the end of the iteration.
 func (b *browser) serve(l *browseLink) error {
 	defer l.end()
+	if first := l.opened.GetRetainedFrom(); first != 0 && b.dropped != nil {
+		b.dropped(message.ID(first))
+	}
+	b.dropped = nil // a later link has another start
 	for {
 		response, err := awaitFrame(l.link, l.stream)
 		if errors.Is(err, io.EOF) {

@@ -86,7 +86,7 @@ var (
 	ErrNoRetention       = newSentinel("NO_RETENTION", "the store has no earlier messages, because it keeps only what durables want")
 	// ErrCompacted means that the cluster no longer knows every deletion after a revision, or the keys
 	// as they were when a Range began.
-	ErrCompacted = newSentinel("COMPACTED", "deletions after that revision are forgotten")
+	ErrCompacted = newSentinel("COMPACTED", "the store no longer has all that followed that position")
 
 	ErrNotLeader        = newSentinel("NOT_LEADER", "not the leader")
 	ErrNoLeader         = newSentinel("NO_LEADER", "the cluster has no leader")

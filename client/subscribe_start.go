@@ -8,15 +8,18 @@ import (
 )
 
 // StartOption is an option of Browse and Subscribe: the first message to read. Browse leaves out
-// earlier messages. A durable that Subscribe creates begins there, if the store still has these
-// messages; see its retention. A durable that exists continues where it is; Admin.RewindDurable
-// moves it.
+// earlier messages. A durable that Subscribe creates begins there. A durable that exists continues
+// where it is; Admin.RewindDurable moves it.
+//
+// A new durable and a rewind fail with ErrCompacted if the store's retention has dropped the start, and with
+// ErrInvalidArgument if it lies ahead. Browse goes on with what the store has: see [OnDropped].
 type StartOption struct {
-	id   message.ID
-	time time.Time
+	id       message.ID
+	time     time.Time
+	earliest bool
 }
 
-// FromID begins with the message of that id, or the next one that the store has.
+// FromID begins with the message of that id. If no message has had the id, or if it was purged, the next one counts.
 func FromID(id message.ID) StartOption { return StartOption{id: id} }
 
 // FromTime begins with the first message that was stored at or after t, by the clock of the
@@ -24,7 +27,7 @@ func FromID(id message.ID) StartOption { return StartOption{id: id} }
 func FromTime(t time.Time) StartOption { return StartOption{time: t} }
 
 // FromEarliest begins with the first message that the store has.
-func FromEarliest() StartOption { return StartOption{id: 1} }
+func FromEarliest() StartOption { return StartOption{id: 1, earliest: true} }
 
 // FromNew lets a durable that Subscribe creates begin with messages that are published from then
 // on. This is the default.
@@ -33,6 +36,10 @@ func FromNew() SubscribeOption {
 }
 
 func (o StartOption) applyBrowse(c *browseConfig) {
+	if o.earliest {
+		c.request.FromId = 0
+		return
+	}
 	if o.id != 0 {
 		c.request.FromId = uint64(o.id)
 		return
@@ -43,7 +50,7 @@ func (o StartOption) applyBrowse(c *browseConfig) {
 func (o StartOption) applySubscribe(c *subscribeConfig) { c.from = o.position() }
 
 func (o StartOption) position() *perdurepb.From {
-	return &perdurepb.From{Id: uint64(o.id), Time: o.stamp()}
+	return &perdurepb.From{Id: uint64(o.id), Time: o.stamp(), Exact: !o.earliest}
 }
 
 // stamp returns the time as the protocol has it, 0 for none.

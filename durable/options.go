@@ -68,7 +68,7 @@ type Options struct {
 // canonical form. It also returns the parsed matcher, which is nil if the durable wants
 // every message.
 func (o Options) Canonical() (Options, *message.Matcher, error) {
-	return o.canonical(message.ParseMatcher)
+	return o.canonical(message.ParseStoredMatcher)
 }
 
 // CanonicalBasic is Canonical as in release 0.2.0: it refuses a matcher with lists or operators.

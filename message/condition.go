@@ -13,6 +13,7 @@ type condition struct {
 	set      patternSet // of like, if that has several
 	min, max number     // zero if missing
 	not      *condition
+	test     op // of the operator exists or truthy, only while the term is parsed
 }
 
 func (c *condition) setLike(patterns []string) {
@@ -87,7 +88,9 @@ func parseCondition(p *scanner, negated bool) (c *condition, err error) {
 	case err != nil:
 		return nil, err
 	case seen == nil:
-		return nil, p.fail(begin, ErrValue, "the object has no operator; use is, like, min, max or not")
+		return nil, p.fail(begin, ErrValue, "the object has no operator; use is, like, min, max, not or exists")
+	case c.test != 0 && (negated || len(seen) > 1):
+		return nil, p.fail(begin, ErrValue, "exists and truthy stand alone; they take no other operator, and false in place of not")
 	case c.min.numeric() && c.max.numeric() && c.min.compare(c.max) > 0:
 		return nil, p.fail(begin, ErrValue, "min is above max, so no number is in the range")
 	}
@@ -112,8 +115,15 @@ func (c *condition) parseOperator(p *scanner, at int, name string, negated bool)
 			return p.fail(at, ErrValue, "not cannot contain another not")
 		}
 		c.not, err = parseCondition(p, true)
+	case existsOperator, truthyOperator:
+		p.space()
+		value := p.word("true")
+		if !value && !p.word("false") {
+			return p.fail(p.pos, ErrValue, "%s takes true or false, not %s", name, p.found())
+		}
+		c.test = testOf(name, value)
 	default:
-		err = p.fail(at, ErrName, "%.40q is not an operator; use is, like, min, max or not. Matchers do not look into nested messages", name)
+		err = p.fail(at, ErrName, "%.40q is not an operator; use is, like, min, max, not or exists. Matchers do not look into nested messages", name)
 	}
 	return err
 }

@@ -157,12 +157,12 @@ func TestUnindexed(t *testing.T) {
 
 func TestHints(t *testing.T) {
 	got := mustMatcher(t, `{"a":true,"b":false,"c":7,"d":"x.*","e":"x","f":"2*3","g":{"is":true}}`).Hints()
-	want := []string{`{"a":{"is":true}}`, `{"b":{"is":false}}`, `{"c":{"is":7}}`, `{"d":{"like":"x.*"}}`}
+	want := []string{`{"c":{"is":7}}`, `{"d":{"like":"x.*"}}`}
 	if len(got) != len(want) {
 		t.Fatalf("hints %v", got)
 	}
 	for i, h := range got {
-		if !strings.HasSuffix(h.Text, ", write "+want[i]) || h.Weak != (i == 2) {
+		if !strings.HasSuffix(h.Text, ", write "+want[i]) || h.Weak != (i == 0) {
 			t.Errorf("%+v, want %s", h, want[i])
 		}
 	}
@@ -178,10 +178,19 @@ func naiveMatch(t testing.TB, matcher string, m *Message) bool {
 	}
 	for name, member := range members {
 		v, present := m.Get(name)
+		truthy := present && !v.Equal(Bool(false))
 		holds := false
 		switch member := member.(type) {
 		case bool:
-			holds = present == member
+			holds = truthy == member
+		case map[string]any:
+			if want, ok := member["exists"]; ok {
+				holds = present == want
+			} else if want, ok := member["truthy"]; ok {
+				holds = truthy == want
+			} else {
+				holds = naiveHolds(member, v)
+			}
 		case json.Number:
 			holds = v.Kind() == KindInt64 && naiveHolds(member, v)
 		default:

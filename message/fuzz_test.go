@@ -140,10 +140,11 @@ func FuzzParseMatcher(f *testing.F) {
 		f.Add(s, uint64(0))
 	}
 	f.Fuzz(func(t *testing.T, s string, seed uint64) {
-		m, err := ParseMatcher(s)
-		if basic, e := ParseBasicMatcher(s); (e == nil) != (err == nil && !m.HasOperators()) || e == nil && !basic.Equal(m) {
+		m, err := ParseStoredMatcher(s)
+		if basic, e := ParseBasicMatcher(s); (e == nil) != (err == nil && !m.HasOperators() && !m.HasTests()) || e == nil && !basic.Equal(m) {
 			t.Fatalf("%q is %v, %v; without operators %v, %v", s, m, err, basic, e)
 		}
+		m, err = ParseMatcher(s)
 		if err != nil {
 			var syntax *SyntaxError
 			if !errors.As(err, &syntax) || !errors.Is(err, ErrMatcher) || syntax.Offset < 0 || syntax.Offset > len(s) {

@@ -15,8 +15,7 @@ type Hint struct {
 	Weak bool
 }
 
-// Hints returns a hint for each member that is easily misread, ascending by name: true and false, a
-// string with wildcards, and an integer.
+// Hints returns a hint for each member that is easily misread, ascending by name: a string with wildcards, and an integer.
 func (m *Matcher) Hints() (hints []Hint) {
 	if m.All() {
 		return nil
@@ -24,12 +23,6 @@ func (m *Matcher) Hints() (hints []Hint) {
 	for _, t := range m.terms {
 		var does, operator string
 		switch {
-		case t.op == opPresent:
-			does = fmt.Sprintf("true tests for presence: it matches every message with the field %q, also if its value is false; to compare a boolean", t.name)
-			operator = `"is":true`
-		case t.op == opAbsent:
-			does = fmt.Sprintf("false tests for presence: it matches only messages without the field %q, and none in which its value is false; to compare a boolean", t.name)
-			operator = `"is":false`
 		case t.op == opInt:
 			does = fmt.Sprintf("%d matches only an integer, and not %[1]d.0; to compare numbers by value", t.num)
 			operator = fmt.Sprintf(`"is":%d`, t.num)

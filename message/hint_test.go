@@ -34,7 +34,7 @@ func TestWarningsAboutPatterns(t *testing.T) {
 func TestWarningsAboutMatchers(t *testing.T) {
 	for matcher, want := range map[string]string{
 		`{"customer.country":"DE"}`:              "do not look into nested messages",
-		`{"paid":true}`:                          `{"paid":{"is":true}}`,
+		`{"paid":true}`:                          "",
 		`{"subject":"orders.#"}`:                 `write {"subject":{"like":"orders.>"}}`,
 		`{"subject":"order.eu"}`:                 "none of the subjects",
 		`{"subject":{"not":{"like":"test.#"}}}`:  `write "test.>"`,

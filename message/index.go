@@ -65,7 +65,7 @@ func (x *Index) Add(key uint64, m *Matcher) {
 	for k := range m.terms {
 		checks[k] = x.use(m.terms[k].name)
 	}
-	if t := e.under; t == nil || len(m.terms) > 1 || t.op == opCondition && !t.cond.oneList() {
+	if t := e.under; t == nil || len(m.terms) > 1 || !t.filedExactly() {
 		c.rest, e.checks = e, checks
 	}
 	cost := e.cost()
@@ -184,6 +184,14 @@ func (x *Index) choose(m *Matcher) *term {
 		}
 	}
 	return best
+}
+
+// filedExactly reports whether every message that reaches the lists of t satisfies t.
+func (t *term) filedExactly() bool {
+	if t.op == opCondition {
+		return t.cond.oneList()
+	}
+	return t.op != opTruthy
 }
 
 func byKey(c candidate, key uint64) int { return cmp.Compare(c.key, key) }

@@ -19,7 +19,7 @@ func (g gen) matcher(t testing.TB) *Matcher {
 func (g gen) matcherText() string {
 	var members []string
 	for _, n := range g.Perm(5)[:g.IntN(3)+g.IntN(2)] {
-		value := g.oneOf("0", "1", `"a"`, `"a.b"`, "true", "false")
+		value := g.oneOf("0", "1", `"a"`, `"a.b"`, "true", "false", `{"exists":true}`, `{"exists":false}`)
 		switch g.IntN(5) {
 		case 0:
 			value = g.values()

@@ -22,6 +22,8 @@ const (
 	opPresent             // a field of any kind
 	opAbsent              // no field
 	opCondition           // a field that satisfies cond
+	opTruthy              // a field that is not the boolean false
+	opFalsy               // the boolean false, or no field
 )
 
 // term is one member of a matcher.
@@ -31,6 +33,7 @@ type term struct {
 	text string
 	num  int64
 	cond *condition
+	bare bool // the value is true or false, without an operator: see boolean.go
 }
 
 // ParseMatcher parses a matcher: a JSON object. A message matches if it satisfies
@@ -38,8 +41,8 @@ type term struct {
 //
 //	"name": "text"   the field is a string and equal
 //	"name": 17       the field is an int64 and equal
-//	"name": true     there is a field of that name, of any kind
-//	"name": false    there is none
+//	"name": true     the field is there, and is not the boolean false
+//	"name": false    the field is the boolean false, or is not there
 //
 // Here integers fit into int64 and have no fraction or exponent. Types are not
 // converted: 17 does not match "17", 17.0 or an array.
@@ -55,16 +58,19 @@ type term struct {
 // There a value is a string, a number or a boolean. Numbers compare by value, so 7
 // equals 7.0. A list has 1 to 64 entries. ValidPattern describes patterns.
 //
+// Two operators stand alone:
+//
+//	"name": {"exists": true}           there is a field of that name, with any value; with false, there is none
+//	"name": {"truthy": true}           the same as a bare true, and likewise for false
+//
 // Strings have at most 256 bytes. Names follow ValidName, and each is used once. White
 // space outside quotes is ignored. Empty text and {} match every message.
 //
 // Errors are *SyntaxError, with the position, and wrap ErrMatcher.
 func ParseMatcher(s string) (*Matcher, error) {
-	m, err := parseMatcher(s, (*term).parseValue)
-	if m.HasOperators() { // replicas store the canonical text, and must be able to read it
-		if n := len(m.String()); n > MaxMatcherSize {
-			return nil, tooLong(n)
-		}
+	m, err := ParseStoredMatcher(s)
+	if err == nil {
+		m.readAsTruthy()
 	}
 	return m, err
 }
@@ -132,7 +138,9 @@ func (t *term) parseValue(p *scanner) (err error) {
 	c := p.space()
 	if c == '[' || c == '{' {
 		t.op = opCondition
-		t.cond, err = parseCondition(p, false)
+		if t.cond, err = parseCondition(p, false); err == nil && t.cond.test != 0 {
+			t.op, t.cond = t.cond.test, nil
+		}
 		return err
 	}
 	at := p.pos
@@ -165,9 +173,9 @@ func (t *term) parseBasicValue(p *scanner) error {
 		}
 		t.op, t.num = opInt, n
 	case p.word("true"):
-		t.op = opPresent
+		t.op, t.bare = opPresent, true
 	case p.word("false"):
-		t.op = opAbsent
+		t.op, t.bare = opAbsent, true
 	default:
 		return p.fail(at, nil, "expected a string, an integer, true or false, found %s", p.found())
 	}
@@ -201,8 +209,8 @@ func (m *Matcher) Unindexed() bool {
 }
 
 // String returns the canonical text: members ascending by the bytes of their
-// names, lists ascending and without repeats, no white space. ParseMatcher reads it back
-// as an equal Matcher.
+// names, lists ascending and without repeats, no white space. The function that has parsed m
+// reads it back as an equal Matcher.
 func (m *Matcher) String() string {
 	if m.All() {
 		return "{}"
@@ -222,14 +230,14 @@ func (m *Matcher) String() string {
 		case opCondition:
 			out = t.cond.appendTo(out, false)
 		default:
-			out = strconv.AppendBool(out, t.op == opPresent)
+			out = t.appendTest(out)
 		}
 	}
 	return string(append(out, '}'))
 }
 
 // Equal reports whether both matchers have the same members.
-func (m *Matcher) Equal(o *Matcher) bool { return m.String() == o.String() }
+func (m *Matcher) Equal(o *Matcher) bool { return m.spelledOut() == o.spelledOut() }
 
 // Match reports whether message i matches. It allocates nothing. It panics if
 // i is not below Count.
@@ -298,6 +306,8 @@ func (t *term) accepts(v *operand) bool {
 		return v.integer && v.bits == t.num
 	case opCondition:
 		return t.cond.accepts(v)
+	case opTruthy, opFalsy:
+		return (v.number == number{KindBool, 0}) == (t.op == opFalsy)
 	default:
 		return t.op == opPresent
 	}
@@ -305,7 +315,10 @@ func (t *term) accepts(v *operand) bool {
 
 // needsField reports whether a message without the field fails the term.
 func (t *term) needsField() bool {
-	return t.op != opAbsent && (t.op != opCondition || !t.cond.onlyNot())
+	if t.op == opCondition {
+		return !t.cond.onlyNot()
+	}
+	return t.op != opAbsent && t.op != opFalsy
 }
 
 // selective reports whether the term names values or patterns, of which the field must have one.

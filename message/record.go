@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -219,7 +220,11 @@ func ParseInstant(s string) (at time.Time, problem string) {
 // a space before the time of day, without seconds or without a time of day, or with a
 // date such as 31.12.2006. A time without an offset is in UTC. problem says what is
 // wrong; it is empty on success.
-func ParseTime(s string) (t time.Time, problem string) {
+func ParseTime(s string) (t time.Time, problem string) { return ParseTimeIn(s, time.UTC) }
+
+// ParseTimeIn is ParseTime with the zone of a time that has no offset. If local is nil, it refuses such a time.
+// It also refuses one that the clocks of the zone skip or show twice.
+func ParseTimeIn(s string, local *time.Location) (t time.Time, problem string) {
 	if t, err := time.Parse(time.RFC3339Nano, s); err == nil {
 		return t, ""
 	}
@@ -245,6 +250,7 @@ func ParseTime(s string) (t time.Time, problem string) {
 	if strings.Count(clock, ":") == 1 {
 		clock += ":00"
 	}
+	named := zone != ""
 	if zone == "" || zone == "Z" || zone == "UTC" || zone == "GMT" {
 		zone = "+00:00"
 	}
@@ -258,10 +264,32 @@ func ParseTime(s string) (t time.Time, problem string) {
 		}
 		date += " " + clock + " " + zone
 	}
-	if t, err := time.Parse(layout, date); err == nil {
+	t, err := time.Parse(layout, date)
+	switch {
+	case err != nil:
+		return time.Time{}, "it is no time such as 2006-01-02T15:04:05Z"
+	case named:
 		return t.UTC(), ""
+	case local == nil:
+		return time.Time{}, "it has no offset, so its time zone is not known: write it as in 2006-01-02T15:04:05Z or 2006-01-02T15:04:05-05:00"
 	}
-	return time.Time{}, "it is no time such as 2006-01-02T15:04:05Z"
+	return onClocksOf(t.UTC(), local)
+}
+
+// onClocksOf returns the moment at which the clocks of a zone show what those of UTC show at wall.
+func onClocksOf(wall time.Time, zone *time.Location) (t time.Time, problem string) {
+	var moments []time.Time
+	for _, days := range []int{-1, 1} { // the offsets before and after a change
+		_, offset := wall.AddDate(0, 0, days).In(zone).Zone()
+		t := wall.Add(-time.Duration(offset) * time.Second)
+		if _, has := t.In(zone).Zone(); has == offset && !slices.ContainsFunc(moments, t.Equal) {
+			moments = append(moments, t)
+		}
+	}
+	if len(moments) != 1 {
+		return time.Time{}, "the local clocks change on that day, and show this time twice or never: add its offset, as in 2006-01-02T15:04:05-05:00"
+	}
+	return moments[0], ""
 }
 
 // body reads the body. The object may have only one of its two members.

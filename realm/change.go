@@ -1,9 +1,12 @@
 package realm
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/perdure/perdure/message"
 )
 
 // CheckChange returns the impossible changes from old to new. new itself must be
@@ -146,11 +149,11 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 // "sites" also stands for standby and standby_log. "refuse" is that value of discard. "queues" stands for the rules
 // that came with it, for own_rules and dead_letter_stores, and for the key template of a durable.
 // "patterns" stands for the four keys of a grant with patterns, for tags, and for the description of a virtual host.
-// "safe" stands for the key discard of a retention, and for discard: refuse of a link.
+// "safe" stands for the key discard of a retention, and for discard: refuse of a link. "tests" stands for the operators exists and truthy.
 var LaterKeys = []string{
 	"prefer", "security", "voter", "read_write", "rules", "durability", "audiences", "durables", "subjects", "operators", "links", "no-lead",
 	"service-durability", "sites", "unwanted", "queues", "refuse", "amqp", "many-priorities", "quorum_defaults", "maps", "compression",
-	"patterns", "safe",
+	"patterns", "safe", "tests",
 }
 
 // Uses returns where a definition has one of [LaterKeys].
@@ -254,8 +257,9 @@ func checkAdoption(c *collector, path string, d Durable, m Made) {
 	switch {
 	case d.Kind != m.Kind:
 		c.errorf(join(path, "type"), "a subscriber made durable %q, and it is %s, not %s; %s", d.Name, m.Kind, d.Kind, advice)
-	case d.Matcher != m.Matcher:
-		c.errorf(join(path, "matcher"), "a subscriber made durable %q, and it keeps %s; %s", d.Name, matching(m.Matcher), advice)
+	case !message.SameStored(d.Matcher, m.Matcher):
+		exists, _ := message.Readings(m.Matcher)
+		c.errorf(join(path, "matcher"), "a subscriber made durable %q, and it keeps %s; %s", d.Name, matching(cmp.Or(exists, m.Matcher)), advice)
 	case d.Key != m.Key && d.Kind.Current():
 		c.errorf(join(path, "key"), "a subscriber made durable %q, and it keeps the newest message for each %s; %s", d.Name, keyed(m.Key), advice)
 	}

@@ -273,11 +273,16 @@ func (s *Store) makeSafe(n *node) {
 		}
 	}
 	*s = alone.Clusters[0].Stores[0]
+	for i, d := range n.itemsOf("durables") {
+		if stored, changed := storedMatcher(s.Durables[i].Matcher, ""); changed {
+			s.Durables[i].Matcher, d.child("matcher").text = stored, stored
+		}
+	}
 }
 
 // withOpenChoices returns the site with the open choices of its present definition.
 func (s Site) withOpenChoices() Site {
-	if !s.SafeDefaults || s.Present == nil || len(s.Present.joined().choices(false)) == 0 {
+	if !s.SafeDefaults || s.Document == nil || s.Present == nil || len(s.Present.joined().choices(false)) == 0 {
 		return s // most realms have no old behaviour, and reading their document again is costly
 	}
 	present, err := Parse("", s.Document)

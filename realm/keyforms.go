@@ -47,7 +47,7 @@ func plain[V any](v V) string { return fmt.Sprint(v) }
 // The forms of single values.
 var (
 	textForm     = scalar(decoder.text, unlessZero(quote), plain)
-	matcherForm  = scalar(decoder.matcher, unlessZero(quote), plain).sinceIf("operators", message.UsesOperators)
+	matcherForm  = scalar(decoder.matcher, unlessZero(quote), plain).sinceIf("operators", message.UsesOperators).sinceIf("tests", message.UsesTests)
 	durationForm = required(decoder.duration, plain)
 	prefetchForm = required(numberIn(1, MaxPrefetch), plain)
 	kindForm     = required(oneOf[Kind](kindWords), plain).sinceIf("rules", func(k Kind) bool { return k > Shared })

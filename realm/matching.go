@@ -83,7 +83,7 @@ func without(texts, others []string) []string {
 func costOf(matchers []string) message.Cost {
 	var x message.Index
 	for i, text := range matchers {
-		if m, err := message.ParseMatcher(text); err == nil && x.Cost().Bytes <= message.MaxStoreMatcherBytes {
+		if m, err := message.ParseStoredMatcher(text); err == nil && x.Cost().Bytes <= message.MaxStoreMatcherBytes {
 			x.Add(uint64(i), m)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 //   - templates: usual, in an endpoint.
 //   - The key vhosts of a grant.
 //   - A matcher as a mapping.
+//   - A bare true or false in a new matcher. It is no error for [Parse], but has another meaning there: see [message.Matcher.Stored].
 //   - One value in place of a list.
 //
 // An expander replaces them in the tree of the document, before the decoder reads it. So all checks apply
@@ -35,7 +36,7 @@ type Site struct {
 	// Present is the definition to replace, or nil. Its clusters keep their services. So applying the
 	// same file again never moves data, and never undoes the replacement of a server.
 	Present *Realm
-	// Document is the stored document of Present.
+	// Document is the stored document of Present. Without it, no element keeps an old default.
 	Document []byte
 	// SafeDefaults says that missing keys get their safe values, as from level 5 on: see defaults.go.
 	SafeDefaults bool
@@ -76,14 +77,19 @@ func expand(root *node, c *collector) bool {
 		x.taken[endpoint.name()] = true
 		x.templates(endpoint)
 	}
-	for _, link := range root.itemsOf("links") {
+	kept := c.site.Present.matchers()
+	for i, link := range root.itemsOf("links") {
 		x.matcher(link)
+		x.booleans(fmt.Sprintf("links[%d]", i), link, kept[matcherOwner{name: link.name()}])
 	}
 	for i, cluster := range root.itemsOf("clusters") {
 		x.services(i, cluster)
 		for j, store := range cluster.itemsOf("stores") {
 			for _, n := range slices.Concat(store.itemsOf("durables"), store.itemsOf("templates")) {
 				x.matcher(n)
+			}
+			for k, n := range store.itemsOf("durables") {
+				x.booleans(fmt.Sprintf("clusters[%d].stores[%d].durables[%d]", i, j, k), n, kept[matcherOwner{store.name(), n.name()}])
 			}
 			if store.child("endpoint") != nil && x.room >= 0 {
 				x.endpoint(fmt.Sprintf("clusters[%d].stores[%d].endpoint", i, j), store)

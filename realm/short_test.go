@@ -262,8 +262,8 @@ func TestWarningsOfStores(t *testing.T) {
 		"{name: a, byte_limit: 100KiB, message_limit: 9, retention: {time: 24h}}":           "",
 		"{name: a, byte_limit: 100KiB, retention: {time: 24h}}, " + letters:                 "then it refuses dead letters",
 		"{name: a, byte_limit: 100KiB, retention: {bytes: 9KiB}}, " + letters:               "",
-		`{name: a, durables: [{name: d, type: shared, matcher: '{"paid":true}'}]}`:          `true tests for presence: it matches every message with the field "paid"`,
-		`{name: a, durables: [{name: d, type: shared, matcher: '{"n":1, "paid": false}'}]}`: `false tests for presence: it matches only messages without the field "paid"`,
+		`{name: a, durables: [{name: d, type: shared, matcher: '{"paid":true}'}]}`:          "",
+		`{name: a, durables: [{name: d, type: shared, matcher: '{"n":1, "paid": "a.*"}'}]}`: `to match a pattern`,
 		`{name: a, durables: [{name: d, type: shared, matcher: '{"paid":"true"}'}]}`:        "",
 		"{name: a, endpoint: true, templates: [{name: t, type: shared}]}":                   "and not those of its store",
 	} {

@@ -29,7 +29,7 @@ func (c checker) matcher(path string, text *string, offered []string) bool {
 	if *text == "" {
 		return true
 	}
-	m, err := message.ParseMatcher(*text)
+	m, err := message.ParseStoredMatcher(*text)
 	if err != nil {
 		what := err.Error()
 		if syntax := (*message.SyntaxError)(nil); errors.As(err, &syntax) {
@@ -148,7 +148,7 @@ func (c checker) unindexed(r *Realm) {
 }
 
 func isUnindexed(matcher string) bool {
-	m, err := message.ParseMatcher(matcher)
+	m, err := message.ParseStoredMatcher(matcher)
 	return err == nil && m.Unindexed()
 }
 

@@ -71,7 +71,7 @@ func (d *durableState) linkable(want durable.Options, named bool) Result {
 	switch {
 	case d.options.Kind != want.Kind:
 		return Result{Code: KindMismatch, Durable: d.id, Detail: fmt.Sprintf("durable %q is %v, not %v", d.name, d.options.Kind, want.Kind)}
-	case named && d.options.Matcher != want.Matcher:
+	case named && !message.SameStored(d.options.Matcher, want.Matcher):
 		return Result{Code: MatcherMismatch, Durable: d.id, Detail: fmt.Sprintf("durable %q has matcher %q, not %q", d.name, d.options.Matcher, want.Matcher)}
 	}
 	return Result{Durable: d.id}

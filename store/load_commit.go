@@ -8,6 +8,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -148,7 +149,7 @@ func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matche
 		return fmt.Sprintf("durable %q of store %q cannot belong to a link", name, s.spec.name)
 	case o == nil && !dynamic:
 		return fmt.Sprintf("store %q has no durable %q in its definition", s.spec.name, name)
-	case o != nil && (o.options.Kind != kind || o.options.Matcher != matcher && !o.mayRematch(level)):
+	case o != nil && (o.options.Kind != kind || !message.SameStored(o.options.Matcher, matcher) && !o.mayRematch(level)):
 		return fmt.Sprintf("durable %q of store %q is %v with matcher %q, the saved one is %v with matcher %q",
 			name, s.spec.name, o.options.Kind, o.options.Matcher, kind, matcher)
 	}

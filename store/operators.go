@@ -11,25 +11,43 @@ import (
 // LevelOperators adds lists and operators to the matchers of durables. Below it they do not parse.
 const LevelOperators Level = 1
 
+// LevelTests adds the operators exists and truthy. From it on, a leader stores a bare true or false of a new matcher as truthy.
+const LevelTests Level = 5
+
 // canonical is [durable.Options.Canonical] with the matchers of the present level. Commands must use
 // it. Pages need not, because only a command puts a matcher there.
 func (m *Machine) canonical(o durable.Options) (durable.Options, *message.Matcher, error) {
 	if m.level < LevelOperators {
 		return o.CanonicalBasic()
 	}
-	return o.Canonical()
+	o, matcher, err := o.Canonical()
+	if m.level < LevelTests && matcher.HasTests() {
+		return o, nil, fmt.Errorf("the operators exists and truthy need level %d", LevelTests)
+	}
+	return o, matcher, err
 }
 
-// WithOperators returns the name of a durable for which a definition needs [LevelOperators], or "".
-func WithOperators(definition *statepb.Deploy) string {
+// LevelOfMatcher returns the level from which replicas accept the text of a matcher.
+func LevelOfMatcher(matcher string) Level {
+	switch {
+	case message.UsesTests(matcher):
+		return LevelTests
+	case message.UsesOperators(matcher):
+		return LevelOperators
+	}
+	return 0
+}
+
+// LevelOfMatchers returns the level that the matchers of a definition need, and a durable that needs it.
+func LevelOfMatchers(definition *statepb.Deploy) (level Level, durable string) {
 	for _, s := range definition.GetStores() {
 		for _, d := range s.Durables {
-			if message.UsesOperators(d.Matcher) {
-				return d.Name
+			if needs := LevelOfMatcher(d.Matcher); needs > level {
+				level, durable = needs, d.Name
 			}
 		}
 	}
-	return ""
+	return level, durable
 }
 
 // tooManyUnindexed returns why s cannot have a further durable with this matcher, or "".

@@ -109,7 +109,7 @@ func ReadRemains(in io.Reader, cut map[string]func(message.ID) bool) (map[string
 			d := &remainingDurable{Remains: stores[r.Store], name: r.Name, keys: map[message.ID]string{}, changed: map[string]bool{}}
 			d.alone = slices.Contains(d.independent, r.Name)
 			if durables, d.durables = append(durables, d), append(d.durables, d); r.Matcher != "" {
-				d.matcher, err = message.ParseMatcher(r.Matcher)
+				d.matcher, err = message.ParseStoredMatcher(r.Matcher)
 			}
 		case *statefile.Pending:
 			for _, run := range r.Runs {

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -131,7 +132,7 @@ func misfit(c *realm.Cluster, store *realm.Store, d *statefile.Durable) string {
 		}
 		return fmt.Sprintf("the definition has no durable %s", d.Name)
 	}
-	if o := &store.Durables[i]; o.Kind.String() != d.Kind.String() || o.Matcher != d.Matcher && o.Kind.Current() {
+	if o := &store.Durables[i]; o.Kind.String() != d.Kind.String() || !message.SameStored(o.Matcher, d.Matcher) && o.Kind.Current() {
 		return fmt.Sprintf("durable %s is %v with matcher %q, the saved one is %v with matcher %q", d.Name, o.Kind, o.Matcher, d.Kind, d.Matcher)
 	}
 	return ""

@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -79,8 +80,10 @@ func (b *Backup) Restore(ctx context.Context, c *client.Client, opts ...Option) 
 		return nil, err
 	}
 	defined := plan.Revision != r.vacant
-	if defined && len(plan.Changes) > 0 {
-		return nil, r.different(plan.Changes)
+	if defined {
+		if err := r.sameDefinition(ctx, plan); err != nil {
+			return nil, err
+		}
 	}
 	if err := locksOut(plan); err != nil && !defined {
 		return nil, err
@@ -124,6 +127,8 @@ type restoration struct {
 	done map[string]int
 	// running has the clusters that an earlier attempt has resumed, and to which programs or links have written since.
 	running map[string]bool
+	// oldMatchers says that the realm would misread a bare true or false of the definition.
+	oldMatchers bool
 }
 
 // define gives a realm without a definition the users and the definition. Its clusters begin suspended, so programs wait.
@@ -138,11 +143,36 @@ func (r *restoration) define(ctx context.Context) error {
 	return err
 }
 
+// testsLevel is the level from which a realm reads a bare true or false in a new matcher as a test of the value.
+const testsLevel = 5
+
+// sameDefinition returns an error unless the realm has the definition of the backup. plan is that of its document. If a user has
+// applied that document, its bare booleans may have got another meaning, which only a plan with their old one shows.
+func (r *restoration) sameDefinition(ctx context.Context, plan *client.Plan) error {
+	if spelled := realm.SpellOutMatchers(r.document); !bytes.Equal(spelled, r.document) {
+		status, err := r.client.Admin().BriefStatus(ctx, true)
+		if err == nil && status.Level >= testsLevel {
+			r.oldMatchers = true
+			plan, err = r.client.Admin().PlanRealm(ctx, spelled, r.Manifest.File.Name)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(plan.Changes) > 0 {
+		return r.different(plan.Changes)
+	}
+	return nil
+}
+
 // different returns the error for a realm whose definition would get these changes.
 func (r *restoration) different(changes []client.Change) error {
 	advice := "first run perdure realm apply " + pathIn(r.dir, r.Manifest.File.Name)
 	if len(r.options.servers) > 0 {
 		advice = "first apply " + pathIn(r.dir, r.Manifest.File.Name) + " with the other servers in it"
+	}
+	if r.oldMatchers {
+		advice += `, in a copy whose matchers have {"exists":true} for each bare true, and {"exists":false} for each bare false`
 	}
 	if slices.ContainsFunc(changes, func(c client.Change) bool { return c.Destroys }) {
 		advice += ", which deletes stores or durables of this realm with their messages"

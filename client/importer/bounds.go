@@ -70,7 +70,7 @@ func (b *bounds) follow(head sessionHead) error {
 	b.matchers = map[*message.Matcher]bound{}
 	b.single.SetMaxMessageSize(message.HardMaxMessageSize)
 	for text, limit := range b.Matchers {
-		m, err := message.ParseMatcher(text)
+		m, err := message.ParseStoredMatcher(text)
 		if err != nil {
 			return refusal(invalidArgument, err, "the session file has a wrong matcher: %v; remove the file, or give another", err)
 		}

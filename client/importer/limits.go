@@ -58,7 +58,7 @@ func (t *Target) ReadLimits(ctx context.Context, c *client.Client) error {
 			l.queues[queuename.FieldPrefix+id], l.ids[queue] = &discarding{d, fmt.Sprintf("queue %q", queue), nil}, id
 			continue
 		}
-		matcher, err := message.ParseMatcher(cmp.Or(d.Matcher, "{}"))
+		matcher, err := message.ParseStoredMatcher(cmp.Or(d.Matcher, "{}"))
 		if err != nil {
 			return err
 		}

@@ -85,7 +85,11 @@ func root(p *cli.Program) *cobra.Command {
 	root.SetHelpCommandGroupID("This program")
 	root.Version = cli.ReadVersion().Version
 	root.SetVersionTemplate(cli.ReadVersion().String())
-	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error { return p.FromEnvironment(cmd) }
+	root.PersistentPreRunE = func(cmd *cobra.Command, _ []string) error {
+		err := p.FromEnvironment(cmd)
+		p.NotesAsJSON(cmd)
+		return err
+	}
 	p.CompleteNames(root, names)
 	cli.Finish(root)
 	return root

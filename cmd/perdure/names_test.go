@@ -19,7 +19,8 @@ var ownArguments = strings.Fields("CLIENT COMPONENT LETTERS LEVEL PERMISSION POL
 
 // freeFlags are the flags with texts that name nothing which exists on servers.
 var freeFlags = strings.Fields(`
-	allow at back clients config connect cursor data definitions description dir field file from from-id from-time header host ids if-revision if-version jsonl
+	allow at back clients config connect cursor data definitions description dir field file from from-file from-id from-time header host ids if-revision
+	if-version jsonl
 	key listen log-dir map map-server match new-password-file output owner password-file peers place prefix publish-key realm search servers session since
 	subject subscriber table-tls-ca table-tls-cert table-tls-key tls-ca tls-cert tls-dir tls-key token-file until-id yes-lose-data`)
 

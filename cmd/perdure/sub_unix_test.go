@@ -100,8 +100,11 @@ func TestSubReleases(t *testing.T) {
 		}
 		check(tc.end(cmd.Process, pipe))
 		_ = cmd.Wait() // the exit status is 1 after a failed write
-		if !cmd.ProcessState.Exited() || !strings.Contains(errs.String(), "perdure: without --ack") || !strings.HasSuffix(errs.String(), "; no delivery has failed\n") {
+		if !cmd.ProcessState.Exited() || !strings.Contains(errs.String(), "perdure: without --ack") || !strings.Contains(errs.String(), "; no delivery has failed\n") {
 			t.Errorf("%s: %v:\n%s", tc.name, cmd.ProcessState, &errs)
+		}
+		if strings.Contains(tc.args, "--count 30") && cmd.ProcessState.ExitCode() != 1 {
+			t.Errorf("%s: %v, although the command has not reached its count", tc.name, cmd.ProcessState)
 		}
 		if d := state(args[1]); d.Pending != backlog {
 			t.Fatalf("%s: %d messages are left of %d", tc.name, d.Pending, backlog)

@@ -109,7 +109,7 @@ func startOf(from string) (client.SubscribeOption, error) {
 	}
 	switch at, err := httpjson.ParseTime(raw); {
 	case err != nil || from == "0":
-		return nil, httpjson.Invalid("parameter from: %.40q is not new, earliest, the id of a message, or a time such as 2026-03-04T10:00:00Z", from)
+		return nil, httpjson.Invalid("parameter from: %.40q is not new, earliest, the id of a message, or a time with an offset, such as 2026-03-04T10:00:00Z", from)
 	case at.(time.Time).After(time.Unix(0, 0)):
 		return client.FromTime(at.(time.Time)), nil
 	}

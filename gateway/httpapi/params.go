@@ -84,7 +84,8 @@ func readBody(route *route, held *meter.Request, r *http.Request) (httpjson.Give
 // kinds has all parameters that are not texts.
 var kinds = map[string]httpjson.Kind{
 	"online": httpjson.Flag, "dry_run": httpjson.Flag, "allow_delete": httpjson.Flag, "allow_open": httpjson.Flag, "ignore_lock": httpjson.Flag, "reset": httpjson.Flag,
-	"limit": httpjson.Number(1, httpjson.MaxLimit), "offset": httpjson.Number(0, math.MaxInt32), "max_body": httpjson.Number(0, httpjson.MaxShown), "durables": durablesKind,
+	"earliest": httpjson.Flag,
+	"limit":    httpjson.Number(1, httpjson.MaxLimit), "offset": httpjson.Number(0, math.MaxInt32), "max_body": httpjson.Number(0, httpjson.MaxShown), "durables": durablesKind,
 	"expected_revision": httpjson.Number(0, math.MaxInt32), "from_id": httpjson.ID, "until_id": httpjson.ID, "from_time": httpjson.Time, "since": httpjson.Time,
 	"timeout": httpjson.Duration(httpjson.MaxTimeout), "stale": httpjson.Duration(math.MaxInt64), "keep_out": httpjson.Duration(math.MaxInt64), "for": httpjson.Duration(math.MaxInt64),
 	"ids": httpjson.List[message.ID](httpjson.ID), "stores": httpjson.List[string](httpjson.Text), "messages": httpjson.List[*message.Message](httpjson.Record),

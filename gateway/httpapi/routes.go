@@ -92,7 +92,7 @@ var routes = []route{
 	{pattern: "POST " + durablePath + "/resume", name: "resumeDurable", serve: typed(resumeDurable)},
 	{pattern: "POST " + durablePath + "/purge", name: "purgeDurable", serve: typed(purgeDurable), params: "until_id"},
 	{pattern: "POST " + durablePath + "/messages/purge", name: "purgeMessages", serve: typed(purgeMessages), params: "ids! lineage dry_run"},
-	{pattern: "POST " + durablePath + "/rewind", name: "rewindDurable", serve: typed(rewindDurable), params: "from_id from_time"},
+	{pattern: "POST " + durablePath + "/rewind", name: "rewindDurable", serve: typed(rewindDurable), params: "from_id from_time earliest"},
 
 	{pattern: "GET /endpoints", name: "listEndpoints", serve: typed(listEndpoints), params: "search inner sort offset limit"},
 	{pattern: "POST /endpoints/{endpoint}/durables/{durable}/change", name: "changeDurable", serve: typed(changeDurable), params: "matcher rules allow_delete"},

@@ -118,10 +118,17 @@ type rewound struct {
 }
 
 func rewindDurable(ctx context.Context, c *call) (*rewound, error) {
-	if c.Has("from_id") == c.Has("from_time") {
-		return nil, httpjson.Invalid("give either from_id or from_time; the id 1 stands for the earliest message")
+	starts := c.Starts()
+	if c.Flag("earliest") {
+		starts = append(starts, client.FromEarliest())
 	}
-	id, err := c.admin.RewindDurable(ctx, c.name("store"), c.name("durable"), c.Starts()[0])
+	if len(starts) != 1 {
+		return nil, httpjson.Invalid("give either from_id, from_time or earliest")
+	}
+	if c.ID("from_id") == 1 { // as the manual of 0.6 says
+		starts[0] = client.FromEarliest()
+	}
+	id, err := c.admin.RewindDurable(ctx, c.name("store"), c.name("durable"), starts[0])
 	if id == message.ID(math.MaxUint64) {
 		return &rewound{}, err
 	}

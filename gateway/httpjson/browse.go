@@ -49,6 +49,8 @@ type Browsed struct {
 	Lineage  string                   `json:"lineage,omitempty"` // of the messages' store
 	Messages []Encoded[storedMessage] `json:"messages" types:"array"`
 	Next     message.ID               `json:"next,string,omitempty"` // where the next page begins
+	// RetainedFrom is set if the retention has dropped the requested start: the first id that it keeps.
+	RetainedFrom message.ID `json:"retained_from,string,omitempty"`
 }
 
 // encode returns what json.Marshal would. That would parse each message again, which takes longer than all else.
@@ -101,8 +103,10 @@ func (p Params) BrowseQueue(ctx context.Context, c *client.Client, endpoint, dur
 func (p Params) browse(ctx context.Context, c *client.Client, endpoint, durable string, contains func(*message.Message, []byte) bool) (*Browsed, error) {
 	page, text := NewPage[storedMessage](p.Limit()), bytes.ToLower([]byte(p.Text("text")))
 	searched, next, lineage := 0, message.ID(0), uint64(0)
+	var retained message.ID
+	options := append(p.browseOptions(durable), client.OnDropped(func(first message.ID) { retained = first }))
 	answer := func(next message.ID) *Browsed {
-		b := &Browsed{Messages: page.Items, Next: next}
+		b := &Browsed{Messages: page.Items, Next: next, RetainedFrom: retained}
 		if lineage != 0 {
 			b.Lineage = LineageText(lineage)
 		}
@@ -111,7 +115,7 @@ func (p Params) browse(ctx context.Context, c *client.Client, endpoint, durable 
 	if p.Has("until_id") && !p.Flag("newest_first") {
 		return nil, Invalid("the parameter until_id needs newest_first=true")
 	}
-	for stored, err := range c.Browse(ctx, endpoint, p.browseOptions(durable)...) {
+	for stored, err := range c.Browse(ctx, endpoint, options...) {
 		switch {
 		case err != nil && next != 0 && (errors.Is(ctx.Err(), context.DeadlineExceeded) || errors.Is(err, client.ErrCorrupt)):
 			return answer(next), nil // the caller continues the search

@@ -177,13 +177,16 @@ func Duration(most time.Duration) Kind {
 	}}
 }
 
-// ParseTime returns a time.Time. A duration says how long ago.
+// ParseTime returns a time.Time. A duration says how long ago. The caller's time zone is not known, so a time needs an offset.
 func ParseTime(raw json.RawMessage) (any, error) {
 	s := Literal(raw)
 	if ago, err := realm.ParseDuration(s); err == nil && ago >= 0 {
 		return time.Now().Add(-ago), nil
 	}
-	at, problem := message.ParseTime(s)
+	at, problem := message.ParseTimeIn(s, nil)
+	if _, other := message.ParseTime(s); problem != other {
+		return nil, fmt.Errorf("%.40q: %s", s, problem)
+	}
 	if problem != "" || at.After(time.Unix(0, math.MaxInt64)) {
 		return nil, fmt.Errorf("%.40q is neither a time, such as 2026-03-04T10:00:00Z, nor how long ago, such as 10m", s)
 	}

@@ -34,10 +34,28 @@ var Record = Kind{ParseMessage, Schema{
 }}
 
 // ParseMessage reads a message as message.FromRecord does. Its fields may also be a string with their JSON.
+// But deliver_at needs an offset, because the caller's time zone is not known.
 func ParseMessage(raw json.RawMessage) (any, error) {
 	if m := onlyBody(raw); m != nil {
 		return m, nil
 	}
+	m, err := parseRecord(raw)
+	if err != nil {
+		return nil, err
+	}
+	if m.DeliverAt.IsZero() {
+		return m, nil
+	}
+	members, _ := Members(raw) // parseRecord has read the object
+	if given := members["deliver_at"]; given != nil {
+		if _, problem := message.ParseTimeIn(Literal(given), nil); problem != "" {
+			return nil, fmt.Errorf("deliver_at: %s", problem)
+		}
+	}
+	return m, nil
+}
+
+func parseRecord(raw json.RawMessage) (*message.Message, error) {
 	if m, err := message.FromRecord(raw); err == nil {
 		return m, nil
 	}

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -64,6 +65,9 @@ func reread(l *life, g *ledger, from func(message.ID) (*client.Subscription, err
 			missing[w.id] = true
 		}
 		s, err := from(recent[0].id)
+		if errors.Is(err, client.ErrCompacted) && len(g.confirmed(time.Now()))-len(confirmed) >= retained/2 {
+			continue // the call took so long that the retention has dropped its start
+		}
 		for newer := map[message.ID]bool{}; err == nil && len(missing) > 0 && len(newer) < overtaking; {
 			var d client.Delivery
 			if d, err = s.Receive(l.ctx); err == nil {

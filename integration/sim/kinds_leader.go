@@ -81,7 +81,7 @@ func (n *node) backfill(_ cluster.Now, done func(bool)) {
 	r := list[w.rng.IntN(len(list))]
 	found, next := n.svc.Browse(r.Reading(), 1+w.rng.IntN(16))
 	n.aside(func() {
-		matcher, err := message.ParseMatcher(cmp.Or(r.Matcher, "{}"))
+		matcher, err := message.ParseStoredMatcher(cmp.Or(r.Matcher, "{}"))
 		w.judge.Check(err)
 		if w.opts.Mutant == SkipReplayed && len(found) > 0 {
 			found = found[1:]

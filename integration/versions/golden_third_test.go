@@ -66,6 +66,9 @@ func compareFacts(t *testing.T, found []any, file string) {
 	if filepath.Base(file) == "state.jsonl.gz" {
 		// A state file holds no definition. The test applied this one to a new realm, which wrote its defaults into it.
 		found, want = slices.DeleteFunc(found, isDefinition), slices.DeleteFunc(want, isDefinition)
+		for _, fact := range found {
+			spellAsBefore(fact)
+		}
 	}
 	for i := range min(len(found), len(want)) {
 		if !reflect.DeepEqual(found[i], want[i]) {
@@ -74,6 +77,19 @@ func compareFacts(t *testing.T, found []any, file string) {
 	}
 	if len(found) != len(want) {
 		t.Errorf("%d facts were found, want %d", len(found), len(want))
+	}
+}
+
+// A matcher of the golden definition, and its spelling for a new realm.
+const oldPresence, namedPresence = `{"paid":true}`, `{"paid":{"exists":true}}`
+
+// spellAsBefore gives a fact about a durable the old spelling of its matcher.
+func spellAsBefore(fact any) {
+	parts, _ := fact.([]any)
+	for _, part := range parts {
+		if keys, ok := part.(map[string]any); ok && keys["matcher"] == namedPresence {
+			keys["matcher"] = oldPresence
+		}
 	}
 }
 
@@ -136,7 +152,12 @@ func restoreBackup(g *goldenRealm) {
 // loadStates loads files that were saved at different moments. So the links must find their positions.
 func loadStates(g *goldenRealm) {
 	g.look("files users")
-	g.run("realm", "apply", g.file("realm-of-one.yaml"))
+	definition, err := os.ReadFile(g.file("realm-of-one.yaml"))
+	if err != nil {
+		g.t.Fatal(err)
+	}
+	// A new realm must name the old meaning of true.
+	g.run("realm", "apply", write(g.t, "realm.yaml", strings.ReplaceAll(string(definition), oldPresence, namedPresence)))
 	for _, link := range []string{"up", "side", "down"} {
 		g.run("link", "pause", link)
 	}

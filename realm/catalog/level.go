@@ -94,6 +94,7 @@ var keyLevels = []struct {
 	{"compression", LevelCompression, ""},
 	{"patterns", LevelPatterns, ""},
 	{"safe", LevelSafe, "the key discard of a retention, or discard: refuse of a link,"},
+	{"tests", LevelSafe, "a matcher with the operator exists or truthy"},
 }
 
 // LevelOf returns the level that a definition needs, and what needs it. Below that level, the machine refuses the

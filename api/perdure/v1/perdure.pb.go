@@ -66,7 +66,7 @@ const (
 	Reason_REASON_ALREADY_SUBSCRIBED Reason = 43 // this client already subscribes that durable
 	Reason_REASON_FENCED             Reason = 47 // the token is outdated: another client has the lock, or is the active member
 	Reason_REASON_NO_RETENTION       Reason = 44 // the store keeps only what durables want, so it has no earlier messages
-	Reason_REASON_COMPACTED          Reason = 46 // deletions after that id are forgotten: begin with all present values
+	Reason_REASON_COMPACTED          Reason = 46 // deletions after that id are forgotten: begin with all present values. Or the start of a replay is gone
 	// The cluster.
 	Reason_REASON_NOT_LEADER         Reason = 60 // Error.leader names the leader, if known
 	Reason_REASON_NO_LEADER          Reason = 61
@@ -4732,11 +4732,13 @@ func (x *ReleaseGroupResponse) GetMessages() uint64 {
 	return 0
 }
 
-// From is a position in a store that keeps messages, see the retention of a store.
+// From is a position in a store that keeps messages, see the retention of a store. A new durable and a rewind fail with
+// COMPACTED if the retention has dropped that position, and with INVALID_ARGUMENT if it lies ahead.
 type From struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // of the first message; 1: the earliest
-	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"` // if id is 0: the first message published at or after this, cluster time, ns since 1970
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`       // of the first message; 1 without exact: the earliest that the store retains
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`   // if id is 0: the first message published at or after this, cluster time, ns since 1970
+	Exact         bool                   `protobuf:"varint,3,opt,name=exact,proto3" json:"exact,omitempty"` // id 1 means that message too
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4783,6 +4785,13 @@ func (x *From) GetTime() int64 {
 		return x.Time
 	}
 	return 0
+}
+
+func (x *From) GetExact() bool {
+	if x != nil {
+		return x.Exact
+	}
+	return false
 }
 
 // Settle ends deliveries. Ids are message ids; a range is first and last, both
@@ -6687,6 +6696,7 @@ type BrowseOpened struct {
 	Free            bool                   `protobuf:"varint,8,opt,name=free,proto3" json:"free,omitempty"`                                              // as requested; earlier servers ignore the request
 	IndependentMaps bool                   `protobuf:"varint,9,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // the store has some, so an id may belong to a put that no other durable got
 	PutsFrom        uint64                 `protobuf:"varint,10,opt,name=puts_from,json=putsFrom,proto3" json:"puts_from,omitempty"`                     // each id from here on that the store lacks was a put into an independent map; 0: not known
+	RetainedFrom    uint64                 `protobuf:"varint,11,opt,name=retained_from,json=retainedFrom,proto3" json:"retained_from,omitempty"`         // set if the retention has dropped the requested start: the first id that it keeps
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -6787,6 +6797,13 @@ func (x *BrowseOpened) GetIndependentMaps() bool {
 func (x *BrowseOpened) GetPutsFrom() uint64 {
 	if x != nil {
 		return x.PutsFrom
+	}
+	return 0
+}
+
+func (x *BrowseOpened) GetRetainedFrom() uint64 {
+	if x != nil {
+		return x.RetainedFrom
 	}
 	return 0
 }
@@ -12340,6 +12357,8 @@ type DurableInfo struct {
 	Failed        uint64   `protobuf:"varint,74,opt,name=failed,proto3" json:"failed,omitempty"`                    // as in DurableStatus, as is the next
 	FailedWhy     string   `protobuf:"bytes,75,opt,name=failed_why,json=failedWhy,proto3" json:"failed_why,omitempty"`
 	FirstStamp    int64    `protobuf:"varint,76,opt,name=first_stamp,json=firstStamp,proto3" json:"first_stamp,omitempty"`       // when the first pending message was stored, in Unix nanoseconds; 0 if there is none
+	ReplayLeft    uint64   `protobuf:"varint,79,opt,name=replay_left,json=replayLeft,proto3" json:"replay_left,omitempty"`       // retained messages that a replay has still to compare with the matcher; 0: no replay is under way
+	Suspended     bool     `protobuf:"varint,80,opt,name=suspended,proto3" json:"suspended,omitempty"`                           // its cluster is
 	FirstExpires  bool     `protobuf:"varint,77,opt,name=first_expires,json=firstExpires,proto3" json:"first_expires,omitempty"` // that message has a time to live of its own
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -12583,6 +12602,20 @@ func (x *DurableInfo) GetFirstStamp() int64 {
 		return x.FirstStamp
 	}
 	return 0
+}
+
+func (x *DurableInfo) GetReplayLeft() uint64 {
+	if x != nil {
+		return x.ReplayLeft
+	}
+	return 0
+}
+
+func (x *DurableInfo) GetSuspended() bool {
+	if x != nil {
+		return x.Suspended
+	}
+	return false
 }
 
 func (x *DurableInfo) GetFirstExpires() bool {
@@ -20188,10 +20221,11 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bendpoint\x18\x01 \x01(\tR\bendpoint\x12\x14\n" +
 	"\x05group\x18\x02 \x01(\tR\x05group\"2\n" +
 	"\x14ReleaseGroupResponse\x12\x1a\n" +
-	"\bmessages\x18\x01 \x01(\x04R\bmessages\"*\n" +
+	"\bmessages\x18\x01 \x01(\x04R\bmessages\"@\n" +
 	"\x04From\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"\xe7\x01\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
+	"\x05exact\x18\x03 \x01(\bR\x05exact\"\xe7\x01\n" +
 	"\x06Settle\x12\x12\n" +
 	"\x04acks\x18\x01 \x03(\x04R\x04acks\x12&\n" +
 	"\x05nacks\x18\x02 \x03(\v2\x10.perdure.v1.NackR\x05nacks\x125\n" +
@@ -20373,7 +20407,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdelivery\x18\x03 \x01(\v2\x14.perdure.v1.DeliveryR\bdelivery\x12\x14\n" +
 	"\x05moved\x18\x04 \x03(\x04R\x05moved\x12\x19\n" +
 	"\bmoved_by\x18\x05 \x01(\x12R\amovedBy\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb5\x02\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xda\x02\n" +
 	"\fBrowseOpened\x12\x16\n" +
 	"\x06server\x18\x01 \x01(\tR\x06server\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x17\n" +
@@ -20386,7 +20420,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04free\x18\b \x01(\bR\x04free\x12)\n" +
 	"\x10independent_maps\x18\t \x01(\bR\x0findependentMaps\x12\x1b\n" +
 	"\tputs_from\x18\n" +
-	" \x01(\x04R\bputsFrom\"-\n" +
+	" \x01(\x04R\bputsFrom\x12#\n" +
+	"\rretained_from\x18\v \x01(\x04R\fretainedFrom\"-\n" +
 	"\x0fGetRealmRequest\x12\x1a\n" +
 	"\brevision\x18\x01 \x01(\x04R\brevision\"\xa8\x01\n" +
 	"\x10GetRealmResponse\x12\x1a\n" +
@@ -20851,7 +20886,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12*\n" +
-	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xfd\a\n" +
+	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xbc\b\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -20889,7 +20924,10 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"failed_why\x18K \x01(\tR\tfailedWhy\x12\x1f\n" +
 	"\vfirst_stamp\x18L \x01(\x03R\n" +
-	"firstStamp\x12#\n" +
+	"firstStamp\x12\x1f\n" +
+	"\vreplay_left\x18O \x01(\x04R\n" +
+	"replayLeft\x12\x1c\n" +
+	"\tsuspended\x18P \x01(\bR\tsuspended\x12#\n" +
 	"\rfirst_expires\x18M \x01(\bR\ffirstExpires\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

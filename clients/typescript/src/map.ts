@@ -27,7 +27,7 @@ export class Entry extends Received {
 
 /**
  * An event of a watch. After "reset", forget your copy: a "put" of each present value follows, then "ready".
- * A later watch can continue from `position`, and then gets only the changes.
+ * A later watch can continue from `position`, and then gets only what came after it.
  */
 export type Change = { position?: string } & (
   | { kind: "reset" | "ready" }

@@ -31,7 +31,7 @@ class Change:
     kind: Literal["reset", "put", "delete", "ready"]
     key: str = ""
     entry: Entry | None = None  # of a put
-    position: str | None = None  # a later watch can continue from here, and then gets only the changes
+    position: str | None = None  # a later watch can continue from here, and then gets only what came after it
 
 
 class AsyncMap:

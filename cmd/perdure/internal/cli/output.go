@@ -121,6 +121,8 @@ func Unescaped(w io.Writer) io.Writer {
 		return w.Writer
 	case *terminalOutput:
 		return w.w
+	case *noteWriter:
+		return w.w
 	}
 	return w
 }

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/signal"
 	"sync"
@@ -16,11 +17,14 @@ const (
 	readerGrace = 250 * time.Millisecond
 )
 
+// ErrReaderLeft is the cause of a context of [Program.WhileRead] whose pipe has no reader.
+var ErrReaderLeft = fmt.Errorf("the reader of the output has left: %w", context.Canceled)
+
 // WhileRead is for a command that must end in order when the reader of its output leaves. The context ends
 // when the terminal hangs up, or the pipe has no reader. From now on, a write to such a pipe returns an error instead of
 // ending the process. That outlasts stop, because a write that the command has given up may still be under way.
 func (p *Program) WhileRead(ctx context.Context) (_ context.Context, stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
+	ctx, cancel := context.WithCancelCause(ctx)
 	broken, hangUp := make(chan os.Signal, 1), make(chan os.Signal, 1)
 	signal.Notify(broken, syscall.SIGPIPE) // connections to servers raise it, too, so it ends nothing
 	if !signal.Ignored(syscall.SIGHUP) {   // nohup stays in force
@@ -28,7 +32,7 @@ func (p *Program) WhileRead(ctx context.Context) (_ context.Context, stop func()
 	}
 	var watching sync.WaitGroup
 	watching.Go(func() {
-		defer cancel()
+		defer cancel(nil)
 		tick := time.NewTicker(readerPoll)
 		defer tick.Stop()
 		for !p.readerLeft() {
@@ -40,9 +44,10 @@ func (p *Program) WhileRead(ctx context.Context) (_ context.Context, stop func()
 				return
 			}
 		}
+		cancel(ErrReaderLeft)
 	})
 	return ctx, func() {
-		cancel()
+		cancel(nil)
 		watching.Wait()
 		signal.Stop(hangUp)
 	}

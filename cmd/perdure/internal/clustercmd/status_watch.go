@@ -84,7 +84,7 @@ type statusPrinter struct {
 }
 
 func newStatusPrinter(p *cli.Program, output cli.Format) *statusPrinter {
-	return &statusPrinter{out: cli.Unescaped(p.Stdout), errs: cli.Unescaped(p.Stderr), output: output}
+	return &statusPrinter{out: cli.Unescaped(p.Stdout), errs: p.Stderr, output: output}
 }
 
 // show prints a status if it has changed, not counting the counters of the processes and the times of links.

@@ -18,7 +18,6 @@ import (
 	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/realm"
 )
 
 // browseOptions are the flags of perdure browse.
@@ -94,6 +93,9 @@ func browsing(p *cli.Program, cmd *cobra.Command, o *browseOptions, find func(ct
 			if err != nil {
 				return err
 			}
+			more = append(more, client.OnDropped(func(first message.ID) {
+				fmt.Fprintf(p.Stderr, "perdure: the retention has dropped that start; the store retains the messages from %v on\n", first)
+			}))
 			found, err := browse(ctx, c, endpoint, append(options, more...), p.Stdout, *output)
 			if err == nil {
 				printHints(p.Stderr, o.match, o.subjects, found)
@@ -143,12 +145,9 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 		list = append(list, client.FromID(id))
 	}
 	if since != "" {
-		at, problem := message.ParseTime(since)
-		if ago, err := realm.ParseDuration(since); err == nil && ago >= 0 {
-			at, problem = now.Add(-ago), ""
-		}
-		if problem != "" {
-			return nil, cli.Usagef(cmd, "--from-time %q: it must be a time, such as 2026-03-04T10:00:00Z, or how long ago, such as 10m", since)
+		at, err := cli.TimeOrAge(cmd, "from-time", since, now)
+		if err != nil {
+			return nil, err
 		}
 		list = append(list, client.FromTime(at))
 	}

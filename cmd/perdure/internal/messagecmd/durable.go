@@ -192,6 +192,9 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 			fields = append(fields, field{dropped.why, cli.Grouped(dropped.n)})
 		}
 	}
+	if d.ReplayLeft > 0 {
+		fields = append(fields, field{"replay", "under way; the leader has still to search " + cli.CountOf(d.ReplayLeft, "retained message")})
+	}
 	if d.Suspects > 0 {
 		text := "subscribers were lost with " + cli.CountOf(d.Suspects, "message") + "; for a limited time, one subscriber gets them one by one"
 		fields = append(fields, field{"trial", text})

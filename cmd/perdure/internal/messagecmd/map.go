@@ -3,11 +3,13 @@ package messagecmd
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -169,17 +171,15 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 		Short: "Set the values of keys, all or none",
 		Long: "Sets the value of each KEY. Either all values are set, or none. With --if-revision the command sets one key,\n" +
 			"and only if its message has that id; 0 means that there is no such key yet. If the map does not exist, the\n" +
-			"command creates it. After a restore, an id may belong to another value; --if-version notices that.",
+			"command creates it. After a restore, an id may belong to another value; --if-version notices that.\n\n" +
+			"The VALUE - stands for all of standard input, and --from-file takes the place of the last VALUE.\n" +
+			"With -o json, a put of one key prints its id and its version.",
 		Example: "  perdure map put default seats 12A Ada 12B Bob\n" +
 			"  perdure map put default seats 14C Cid --if-revision 0\n" +
 			"  perdure map put default seats 14C Cid --ttl 15m",
-		Args: func(cmd *cobra.Command, args []string) error {
-			if len(args) < 4 || len(args)%2 != 0 {
-				return cli.Usagef(cmd, "give ENDPOINT DURABLE, and a VALUE after each KEY; you gave %s", cli.CountOf(len(args), "argument"))
-			}
-			return nil
-		},
+		Args: cobra.ArbitraryArgs, // --from-file, which decides about them, may come from the environment
 	}
+	file := valueFlag(cmd, "VALUE")
 	var ttl time.Duration
 	var revision string
 	cmd.Flags().DurationVar(&ttl, "ttl", 0, "delete the keys after this time, unless they are set again; 0 is never")
@@ -189,7 +189,7 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 	var id message.ID
 	// Opening the map may create it, so the arguments are checked first.
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) (err error) {
-		if values, err = parseValues(cmd, args[2:]); err != nil {
+		if values, err = parseValues(p, cmd, args, *file); err != nil {
 			return err
 		}
 		if ttl < 0 {
@@ -208,17 +208,42 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 		}
 		return notEmpty(cmd, "if-revision")
 	}
-	return mapping(p, cmd, false, nil, func(ctx context.Context, m *client.Map, args []string, _ cli.Format) error {
+	put := func(ctx context.Context, m *client.Map, key string) (message.ID, error) {
 		if revision != "" {
-			_, err := m.PutIf(ctx, args[0], []byte(args[1]), id, client.WithTTL(ttl))
-			return err
+			return m.PutIf(ctx, key, values[key], id, client.WithTTL(ttl))
 		}
 		if version.given() {
-			_, err := m.PutIfVersion(ctx, args[0], []byte(args[1]), version.Version, client.WithTTL(ttl))
+			v, err := m.PutIfVersion(ctx, key, values[key], version.Version, client.WithTTL(ttl))
+			return v.Revision, err
+		}
+		return m.Put(ctx, key, values[key], client.WithTTL(ttl))
+	}
+	return mapping(p, cmd, false, nil, func(ctx context.Context, m *client.Map, args []string, output cli.Format) (err error) {
+		view := PutView{Keys: len(values)}
+		var before client.Entry
+		if len(values) == 1 && output == cli.FormatJSON {
+			before, _ = m.Get(ctx, args[0]) // for the lineage. A user who may not read gets no version
+		}
+		if len(values) > 1 {
+			err = m.PutMany(ctx, values, client.WithTTL(ttl))
+		} else {
+			view.ID, err = put(ctx, m, args[0])
+		}
+		if err != nil || output != cli.FormatJSON {
 			return err
 		}
-		return m.PutMany(ctx, values, client.WithTTL(ttl))
+		if lineage := before.Version().Lineage; lineage != 0 {
+			view.Version = client.Version{Lineage: lineage, Revision: view.ID}
+		}
+		return cli.WriteJSONLine(p.Stdout, view)
 	})
+}
+
+// PutView is the output of `map put -o json`.
+type PutView struct {
+	Keys    int            `json:"keys"`
+	ID      message.ID     `json:"id,omitempty"` // only for one key, as is the version
+	Version client.Version `json:"version,omitzero"`
 }
 
 // ifVersion is the flag --if-version.
@@ -247,19 +272,42 @@ func (f *ifVersion) check(keys int) (err error) {
 	return nil
 }
 
-// parseValues reads pairs of KEY and VALUE.
-func parseValues(cmd *cobra.Command, args []string) (map[string][]byte, error) {
-	values := map[string][]byte{}
-	for i := 0; i < len(args); i += 2 {
-		if _, twice := values[args[i]]; twice {
-			return nil, cli.Usagef(cmd, "key %s is there twice", usertext.Shown(args[i]))
+// parseValues reads the pairs of KEY and VALUE behind ENDPOINT and DURABLE. file, unless it is empty, has the last VALUE.
+func parseValues(p *cli.Program, cmd *cobra.Command, args []string, file string) (map[string][]byte, error) {
+	if err := notEmpty(cmd, "from-file"); err != nil {
+		return nil, err
+	}
+	given := len(args)
+	if file != "" {
+		args = append(slices.Clone(args), fromStdin) // the file takes that place
+	}
+	if len(args) < 4 || len(args)%2 != 0 {
+		return nil, cli.Usagef(cmd, "give ENDPOINT DURABLE, and a VALUE after each KEY; you gave %s", cli.CountOf(given, "argument"))
+	}
+	values, read := map[string][]byte{}, ""
+	for i := 2; i < len(args); i += 2 {
+		key := args[i]
+		if _, twice := values[key]; twice {
+			return nil, cli.Usagef(cmd, "key %s is there twice", usertext.Shown(key))
 		}
-		if args[i] == "" {
+		if key == "" {
 			return nil, cli.Usagef(cmd, "a KEY is empty")
 		}
-		values[args[i]] = []byte(args[i+1])
+		values[key] = []byte(args[i+1])
+		if args[i+1] != fromStdin {
+			continue
+		}
+		if read != "" {
+			return nil, cli.Usagef(cmd, "only one VALUE can come from standard input or from a file")
+		}
+		read = key
 	}
-	return values, nil
+	if read == "" {
+		return values, nil
+	}
+	var err error
+	values[read], err = readValue(p, cmp.Or(file, fromStdin))
+	return values, err
 }
 
 func mapDeleteCommand(p *cli.Program) *cobra.Command {

@@ -45,9 +45,9 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "pub ENDPOINT [BODY...]",
 		Short: "Publish messages",
-		Long: "Publishes a message for each BODY or, without any, for each line of standard input, and\n" +
+		Long: "Publishes a message for each BODY or, without any or with -, for each line of standard input, and\n" +
 			"waits until all are confirmed. Line ends and byte order marks are not published, and UTF-16\n" +
-			"becomes UTF-8.\n\n" +
+			"becomes UTF-8. --from-file publishes a whole file as one message.\n\n" +
 			"With --jsonl each line of FILE, or of standard input for -, is a JSON object whose members\n" +
 			"become typed fields: a string stays a string, an integer is an int64, other numbers are\n" +
 			"float64, null is no field, an object is a nested message, and an array of one kind is an\n" +
@@ -79,6 +79,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	jsonl := cmd.Flags().String("jsonl", "", "publish the JSON objects of a file, one a line; - is standard input")
+	file := valueFlag(cmd, "BODY")
 	headers := cmd.Flags().StringArray("header", nil, "header NAME=VALUE of every message; may be repeated")
 	fields := cmd.Flags().StringArray("field", nil, "field NAME=TEXT of every message, or with a type, as in delay:int64=12; may be repeated")
 	publishKey := cmd.Flags().String("publish-key", "", "idempotency key: a repeat of the command within 10 minutes stores nothing")
@@ -104,8 +105,8 @@ func PubCommand(p *cli.Program) *cobra.Command {
 		if n := len(*publishKey); cmd.Flags().Changed("publish-key") && (n == 0 || n > client.MaxPublishKeyLen) {
 			return cli.Usagef(cmd, "--publish-key has %d bytes; give 1 to %d, or omit the flag", n, client.MaxPublishKeyLen)
 		}
-		if *jsonl != "" && len(bodies) > 0 {
-			return cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
+		if bodies, err = pubBodies(p, cmd, bodies, *jsonl, *file); err != nil {
+			return err
 		}
 		list, err := parseHeaders(cmd, *headers)
 		if err != nil {
@@ -125,6 +126,7 @@ func PubCommand(p *cli.Program) *cobra.Command {
 		}
 		defer in.close()
 		in.timing, in.fields, in.publishKey, in.subject = common, typed, *publishKey, template
+		in.verbatim = *file != ""
 		in.headers, in.flags = list, sameFlags(cmd, "jsonl", "after", "publish-key")
 		return pub(cmd.Context(), p, conn, to, in, *output)
 	})

@@ -8,7 +8,10 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"unicode/utf8"
+
+	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
@@ -30,10 +33,32 @@ type pubInput struct {
 	flags   string                    // the flags that the command to continue needs
 
 	publishKey string // of the whole input; empty: none
+	verbatim   bool   // the body is a file, which may have any bytes
 
 	// each sets these:
 	encoding string // the original encoding of lines that were converted to UTF-8
 	odd      string // the first body that the user may not have meant, and why
+}
+
+// pubBodies returns the bodies that the arguments or --from-file give. Without any, the command reads lines.
+func pubBodies(p *cli.Program, cmd *cobra.Command, args []string, jsonl, file string) ([]string, error) {
+	if err := notEmpty(cmd, "from-file"); err != nil {
+		return nil, err
+	}
+	switch {
+	case jsonl != "" && len(args) > 0:
+		return nil, cli.Usagef(cmd, "both BODY and --jsonl given; one of them is enough")
+	case file != "" && (jsonl != "" || len(args) > 0):
+		return nil, cli.Usagef(cmd, "--from-file gives the only BODY; omit the other ones, and --jsonl")
+	case file != "":
+		body, err := readValue(p, file)
+		return []string{string(body)}, err
+	case !slices.Contains(args, fromStdin):
+		return args, nil
+	case len(args) > 1:
+		return nil, cli.Usagef(cmd, "- stands for the lines of standard input, and takes no other BODY")
+	}
+	return nil, nil
 }
 
 func pubSource(p *cli.Program, bodies []string, jsonl string) (*pubInput, error) {
@@ -113,7 +138,7 @@ func (in *pubInput) complete(m *message.Message) *message.Message {
 // because a body may have any bytes.
 func (in *pubInput) look(place string, body []byte) {
 	switch {
-	case in.odd != "":
+	case in.odd != "", in.verbatim:
 	case !utf8.Valid(body):
 		in.odd = fmt.Sprintf("%s is not UTF-8 and was published as bytes; if it is text, %s", place, usertext.NotUTF8(body))
 	case in.lines != nil && bytes.IndexByte(body, '\r') >= 0:

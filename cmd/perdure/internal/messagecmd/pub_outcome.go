@@ -181,6 +181,8 @@ func (in *pubInput) rest(endpoint string, g *cli.Progress) string {
 	switch {
 	case in.lines == nil && g.Next > len(in.bodies):
 		return "nothing; every BODY was published"
+	case in.verbatim: // the flags name the file
+		return pub + in.flags
 	case in.lines == nil:
 		for i, body := range in.bodies {
 			if n := i + 1; n >= g.Next && !slices.ContainsFunc(g.OutOfOrder, func(r cli.LineRange) bool { return r.First <= n && n <= r.Last }) {

@@ -13,7 +13,7 @@ import (
 // that returns a message with what the user gave.
 func timingFlags(cmd *cobra.Command) func() (message.Message, error) {
 	ttl := cmd.Flags().Duration("ttl", 0, "delete the messages where they were not acknowledged within this time, such as 10m")
-	at := cmd.Flags().String("at", "", "deliver the messages at this time, such as 2030-01-02T15:04:05Z")
+	at := cmd.Flags().String("at", "", "deliver the messages at this time, such as 2030-01-02T15:04:05Z; without an offset it is local")
 	delay := cmd.Flags().Duration("delay", 0, "deliver the messages after this time, such as 30s")
 	key := cmd.Flags().String("key", "", "key of every message, for durables that order messages by key or keep the newest one")
 	return func() (m message.Message, err error) {
@@ -30,9 +30,8 @@ func timingFlags(cmd *cobra.Command) func() (message.Message, error) {
 		}
 		m = message.Message{TTL: *ttl, DeliverAfter: *delay, Key: *key}
 		if changed("at") {
-			var problem string
-			if m.DeliverAt, problem = message.ParseInstant(*at); problem != "" {
-				return m, cli.Usagef(cmd, "--at %q: %s", *at, problem)
+			if m.DeliverAt, err = cli.Time(cmd, "at", *at); err != nil {
+				return m, err
 			}
 			if nanos := m.DeliverAt.UnixNano(); !time.Unix(0, nanos).Equal(m.DeliverAt) {
 				return m, cli.Usagef(cmd, "--at %q: it is not between 1678 and 2262", *at)

@@ -1,6 +1,7 @@
 package messagecmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -31,7 +32,8 @@ func RequestCommand(p *cli.Program) *cobra.Command {
 		Use:   "request ENDPOINT BODY",
 		Short: "Send a request, and print its reply",
 		Long: "Publishes BODY as a request, and waits for the first reply of a subscriber, at most for --timeout.\n" +
-			"It prints the body of the reply. If the reply has no body, it prints the fields as JSON.\n\n" +
+			"It prints the body of the reply. If the reply has no body, it prints the fields as JSON.\n" +
+			"The BODY - stands for all of standard input.\n\n" +
 			"With --subject there is no ENDPOINT: the request goes to the endpoint that has the subject.\n\n" +
 			"If no reply comes, a subscriber may have processed the request all the same. A repeat with the same\n" +
 			"--publish-key stores nothing, and waits for the reply to the first request.",
@@ -46,18 +48,27 @@ func RequestCommand(p *cli.Program) *cobra.Command {
 	fields := cmd.Flags().StringArray("field", nil, "field NAME=TEXT, or with a type, as in delay:int64=12; may be repeated")
 	key := cmd.Flags().String("publish-key", "", "idempotency key: a repeat of the command within 10 minutes stores nothing")
 	subject := cmd.Flags().String("subject", "", "subject of the request, which chooses the endpoint")
+	file := valueFlag(cmd, "BODY")
 	return conn.Run(func(cmd *cobra.Command, args []string) (err error) {
-		if err := notEmpty(cmd, "subject", "publish-key"); err != nil {
+		if err := notEmpty(cmd, "subject", "publish-key", "from-file"); err != nil {
 			return err
 		}
 		plain, once := (*client.Client).Request, (*client.Client).RequestOnce
 		if *subject != "" {
 			plain, once, args = (*client.Client).RequestTo, (*client.Client).RequestToOnce, append([]string{*subject}, args...)
 		}
+		if *file != "" {
+			args = append(args, fromStdin) // the file takes that place
+		}
 		if len(args) != 2 {
 			return cli.Usagef(cmd, "give ENDPOINT and BODY, or --subject and BODY%s", p.VariableHint(cmd, "subject"))
 		}
 		m := &message.Message{Body: []byte(args[1])}
+		if args[1] == fromStdin {
+			if m.Body, err = readValue(p, cmp.Or(*file, fromStdin)); err != nil {
+				return err
+			}
+		}
 		if m.Headers, err = parseHeaders(cmd, *headers); err != nil {
 			return err
 		}

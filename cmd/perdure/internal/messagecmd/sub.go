@@ -41,6 +41,15 @@ type subOptions struct {
 	idle       time.Duration
 	start      *startFlags
 	from       []client.StartOption // what start says
+	drained    func() (bool, error) // says whether silence means that the durables have nothing to deliver
+}
+
+// unfinished reports whether the command has an end of its own, and may not have reached it after so many messages.
+func (o *subOptions) unfinished(received int) bool {
+	if o.count > 0 {
+		return received < o.count
+	}
+	return o.idle > 0
 }
 
 // SubCommand returns perdure sub.
@@ -59,7 +68,9 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"from the first durable at which one has arrived. With --shares 9,1 the second one gets every tenth turn.\n" +
 			"If the command prints faster than urgent messages arrive, it prints others meanwhile.\n\n" +
 			"The command ends with Ctrl-C, after --count messages, or when no message has arrived for\n" +
-			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n\n" +
+			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n" +
+			"It fails if it is interrupted before --count or --idle-timeout is reached, and if it was idle only\n" +
+			"because no server answers, the durable is paused or its cluster is suspended.\n\n" +
 			"Messages are acknowledged only with --ack. Without it, the command holds them, and says what\n" +
 			"that causes. After --count or --idle-timeout their deliveries fail, so they can become dead\n" +
 			"letters. After Ctrl-C, if the reader of the output leaves, or if a failure could delete a message,\n" +
@@ -223,11 +234,16 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 		w = interruptible{ctx, p.Stdout}
 		fmt.Fprintln(p.Stderr, l.note+l.held.forecast())
 	}
+	o.drained = func() (bool, error) { return all.drained(ctx, c.Admin(), conn.Timeout) }
 	received, err := receive(ctx, all, o, w, p.Stderr, all.printer(output))
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
 	}
+	signalled := ctx.Err() != nil && !errors.Is(context.Cause(ctx), cli.ErrReaderLeft)
 	unsettled := all.finish(ctx, p, err == nil, conn.Timeout)
+	if err == nil && signalled && o.unfinished(received) {
+		err = cli.Failuref(cli.ReasonInterrupted, "interrupted after %s", cli.CountOf(received, "message"))
+	}
 	if cli.IsTerminal(p.Stderr) {
 		fmt.Fprintf(p.Stderr, "perdure: received %s\n", cli.CountOf(received, "message"))
 	}
@@ -326,10 +342,16 @@ func receive(ctx context.Context, all levels, o subOptions, w, notes io.Writer, 
 		arrived, err := fetch(waiting, most)
 		idle := waiting.Err() != nil
 		cancel()
-		if err != nil {
-			if idle && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+		if idle && (errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)) {
+			if ctx.Err() != nil {
 				return received, nil
 			}
+			if done, err := o.drained(); done || err != nil {
+				return received, err
+			}
+			continue
+		}
+		if err != nil {
 			return received, err
 		}
 		if holds {

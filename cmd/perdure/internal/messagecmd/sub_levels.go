@@ -183,3 +183,39 @@ func (ls levels) printer(output cli.Format) func(io.Writer, client.Delivery) err
 		return cli.WriteJSONLine(w, v)
 	}
 }
+
+// slowAnswer is how long an answer takes at least if the server was away.
+const slowAnswer = 250 * time.Millisecond
+
+// drained asks the leader why no message has arrived, because a script takes that silence for the end of the backlog.
+// It reports false if messages may be on their way, and fails if the server cannot deliver them.
+func (ls levels) drained(ctx context.Context, a *client.Admin, timeout time.Duration) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	for _, l := range ls {
+		asked := time.Now()
+		d, err := a.Durable(ctx, l.Store(), l.Durable())
+		if errors.Is(err, client.ErrPermissionDenied) {
+			continue // a server has answered
+		}
+		if err != nil {
+			return false, fmt.Errorf("no message has arrived, and it is not known whether durable %s has any: %w", cli.Cell(l.Durable()), err)
+		}
+		if keyed(l.Subscription) {
+			continue
+		}
+		backlog := d.Pending > uint64(len(l.held.messages))+d.Delayed+d.Leaving || d.ReplayLeft > 0
+		reconnects := d.Subscribers == 0 && l.Active()
+		switch pending := cli.CountOf(d.Pending, "message"); {
+		case !backlog:
+		case d.Suspended:
+			return false, cli.Failuref("SUSPENDED", "cluster %s is suspended, and durable %s has %s", cli.Cell(d.Cluster), cli.Cell(d.Name), pending)
+		case d.Paused:
+			return false, cli.Failuref(cli.ReasonFailed, "durable %s is paused, with %s; perdure durable resume %s %s continues its deliveries",
+				cli.Cell(d.Name), pending, cli.ShellQuote(d.Store), cli.ShellQuote(d.Name))
+		case d.ReplayLeft > 0, reconnects, time.Since(asked) > slowAnswer:
+			return false, nil
+		}
+	}
+	return true, nil
+}

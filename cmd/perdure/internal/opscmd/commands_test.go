@@ -25,7 +25,7 @@ func TestCommandsWithoutServers(t *testing.T) {
 		"events --kinds":                 "leader-elected ",
 		"events --kind lead":             `"lead" is not a kind`,
 		"events --severity loud":         "info, warning or error",
-		"events --since soon":            "neither a duration",
+		"events --since soon":            "it must be a time",
 		"events --limit -1":              "negative",
 		"log level raft":                 "raft=debug",
 		"log level --for 5m":             "needs a level",
@@ -84,9 +84,11 @@ func TestEventLinesFitTheTerminal(t *testing.T) {
 }
 
 func TestSince(t *testing.T) {
-	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.FixedZone("east", 3600))
-	for text, want := range map[string]time.Duration{"10m": 10 * time.Minute, "1d": 24 * time.Hour, "2026-11-22 11:30": 30 * time.Minute, "2026-11-22T10:00:00Z": time.Hour, "2026-11-22": 12 * time.Hour} {
-		if got, err := parseSince(text, now); err != nil || now.Sub(got) != want {
+	now := time.Date(2026, 11, 22, 12, 0, 0, 0, time.Local)
+	cmd := &cobra.Command{}
+	cmd.SetErr(io.Discard)
+	for text, want := range map[string]time.Duration{"10m": 10 * time.Minute, "1d": 24 * time.Hour, "2026-11-22 11:30": 30 * time.Minute, now.UTC().Format(time.RFC3339): 0, "2026-11-22": 12 * time.Hour} {
+		if got, err := parseSince(cmd, text, now); err != nil || now.Sub(got) != want {
 			t.Errorf("%s: %v, %v", text, got, err)
 		}
 	}

@@ -12,7 +12,6 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/realm"
 )
 
 // defaultLimit is how many earlier events are shown, unless a flag says where to begin.
@@ -51,8 +50,8 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 		if kinds {
 			return printKinds(p, *output)
 		}
-		if r.Since, err = parseSince(since, time.Now()); err != nil {
-			return cli.Usagef(cmd, "--since %q: %w", since, err)
+		if r.Since, err = parseSince(cmd, since, time.Now()); err != nil {
+			return err
 		}
 		if !cmd.Flags().Changed("count") && (since != "" || r.Cursor != "") {
 			r.Limit = 0
@@ -83,20 +82,12 @@ func completeEvents(cmd *cobra.Command) {
 	cli.Choices(cmd, "kind", kinds...)
 }
 
-// parseSince reads a duration before now, or a time. A time without a zone is local.
-func parseSince(text string, now time.Time) (time.Time, error) {
+// parseSince reads the flag --since. As in journalctl, an age may have a minus sign.
+func parseSince(cmd *cobra.Command, text string, now time.Time) (time.Time, error) {
 	if text = strings.TrimSpace(text); text == "" {
 		return time.Time{}, nil
 	}
-	if d, err := realm.ParseDuration(text); err == nil {
-		return now.Add(-d.Abs()), nil
-	}
-	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05", "2006-01-02T15:04", time.DateOnly} {
-		if t, err := time.ParseInLocation(layout, strings.Replace(text, " ", "T", 1), now.Location()); err == nil {
-			return t, nil
-		}
-	}
-	return time.Time{}, errors.New("it is neither a duration, such as 10m, nor a time, such as 2026-11-22T08:00:00Z")
+	return cli.TimeOrAge(cmd, "since", strings.TrimPrefix(text, "-"), now)
 }
 
 func listEvents(ctx context.Context, p *cli.Program, c *client.Client, r client.EventsRequest, output cli.Format) error {

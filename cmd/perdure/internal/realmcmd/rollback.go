@@ -10,6 +10,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/realm"
 )
 
 func rollbackCommand(p *cli.Program) *cobra.Command {
@@ -57,7 +58,15 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 			same, r.base = bytes.Equal(newest.Document, old.Document), newest.Revision
-			f, err = ParseFile(fmt.Sprintf("rollback to revision %v", usertext.Revision(revision)), old.Document)
+			status, err := c.Admin().BriefStatus(ctx, true)
+			if err != nil {
+				return err
+			}
+			document := old.Document
+			if status.Level >= safeLevel {
+				document = realm.SpellOutMatchers(document)
+			}
+			f, err = ParseFile(fmt.Sprintf("rollback to revision %v", usertext.Revision(revision)), document)
 			return err
 		})
 		switch {

@@ -16,6 +16,7 @@ type UpgradeView struct {
 	Raised []client.Raised `json:"raised"`
 	// Defaults have got their safe value, or would get it with --dry-run.
 	Defaults []OldDefault `json:"defaults"`
+	Matchers []OldMatcher `json:"matchers"`
 }
 
 const closesWayBack = "This closes the way back: releases that lack the level then refuse the data directories and saved states."
@@ -32,7 +33,8 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 			"It then gives the safe default to each element of release 0.6, also in a restored backup: limits refuse,\n" +
 			"retentions keep their time, maps are independent, and failed messages are kept. If the old behaviour of\n" +
 			"an element is in use, it changes no default, and prints the line for either choice. It deletes no message\n" +
-			"and no value. You can repeat the command.",
+			"and no value. You can repeat the command.\n\n" +
+			"A matcher of 0.6 with true or false keeps its meaning. The command lists each, with the spelling for either meaning.",
 		Example: "  perdure realm upgrade --dry-run\n" +
 			"  perdure realm upgrade --yes -o json",
 		Args: cli.NoArgs,
@@ -84,12 +86,13 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 			return err
 		}
 	}
-	view.Defaults = s.defaults
+	view.Defaults, view.Matchers = s.defaults, s.matchers
 	noteUnlisted(ctx, p, c.Admin())
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)
 	}
 	printDefaults(p, s.defaults, dryRun)
+	printMatchers(p, s.matchers)
 	return nil
 }
 

@@ -45,11 +45,12 @@ type survey struct {
 	durables   map[string][]client.DurableInfo // by store
 	links      []client.LinkStatus
 	defaults   []OldDefault
+	matchers   []OldMatcher
 }
 
 // takeSurvey finds the old defaults of a realm. It fails if a leader cannot say whether one is in use.
 func takeSurvey(ctx context.Context, a *client.Admin) (*survey, error) {
-	s := &survey{durables: map[string][]client.DurableInfo{}, defaults: []OldDefault{}}
+	s := &survey{durables: map[string][]client.DurableInfo{}, defaults: []OldDefault{}, matchers: []OldMatcher{}}
 	status, err := a.BriefStatus(ctx, true)
 	if err != nil || status.Revision == 0 {
 		return s, err
@@ -87,6 +88,12 @@ func takeSurvey(ctx context.Context, a *client.Admin) (*survey, error) {
 	}
 	for _, store := range stores {
 		s.addOwnLimits(store)
+		for _, d := range s.durables[store] {
+			s.addMatcher(fmt.Sprintf("durable %s of store %s", cli.ShellQuote(d.Name), cli.ShellQuote(store)), d.Matcher)
+		}
+	}
+	for _, l := range s.definition.Links {
+		s.addMatcher("link "+cli.ShellQuote(l.Name), l.Matcher)
 	}
 	return s, nil
 }
@@ -214,7 +221,7 @@ func (s *survey) makeSafe(ctx context.Context, a *client.Admin) error {
 	if s.stored == nil || len(s.definition.OpenChoices()) == 0 {
 		return nil
 	}
-	_, document, err := realm.Site{SafeDefaults: true}.Read("the present definition", realm.Portable(s.stored.Document))
+	_, document, err := realm.Site{SafeDefaults: true, Present: s.definition}.Read("the present definition", realm.Portable(s.stored.Document))
 	if err != nil {
 		return err
 	}

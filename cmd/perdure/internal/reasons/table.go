@@ -113,8 +113,9 @@ var all = []Reason{
 		Do: "Use or close that subscription. Settle the leased messages, or wait until their lease ends"},
 	{Name: "COMPACTED", From: Server,
 		Means: "the cluster no longer knows every [deletion](../develop/maps.md#last-value) after that revision, or has lost changes around it: " +
-			"begin with the present values. Or no server has the moment of a [range](../develop/go.md#maps-and-last-values) any more",
-		Do: "Discard your copy, and watch again without a revision, or read the range again"},
+			"begin with the present values. Or no server has the moment of a [range](../develop/go.md#maps-and-last-values) any more. " +
+			"Or the retention has dropped the start of a [replay](../develop/durables.md#replay)",
+		Do: "Discard your copy, and watch again without a revision, or read the range again. Replay from the earliest message, if that is enough"},
 	{Name: "NOT_LEADER", From: Server, Retry: "yes",
 		Means: "another server leads; the error says which, if known",
 		Do:    "Ask the server that the error names. The Go client does that"},

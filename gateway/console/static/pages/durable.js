@@ -187,8 +187,9 @@ function rewind(route, {name}) {
       from === 'time' && field('Time', {name: 'time', type: 'datetime-local', step: 1, required: true, hint: 'In the time zone of this browser.'}),
     ],
     confirm: 'Rewind', danger: true,
-    async run({id = '1', time}, call) {
-      const answer = await api.post(route + '/rewind', time ? {from_time: new Date(time).toISOString()} : {from_id: id.trim()}, call);
+    async run({id, time}, call) {
+      const start = id ? {from_id: id.trim()} : {earliest: true};
+      const answer = await api.post(route + '/rewind', time ? {from_time: new Date(time).toISOString()} : start, call);
       return answer.from_id ? `Rewound ${name} to message ${format.messageID(answer.from_id)}.` : `The store has no message that recent, so ${name} delivers none again.`;
     },
   });

@@ -62,6 +62,7 @@ var KeyFeatures = map[string]Feature{
 	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
 	"compression":        FeatureLevel(uint32(catalog.LevelCompression)),
 	"patterns":           FeatureLevel(uint32(catalog.LevelPatterns)),
+	"tests":              FeatureLevel(uint32(catalog.LevelSafe)),
 	"safe":               FeatureLevel(uint32(catalog.LevelSafe)),
 }
 

@@ -157,6 +157,11 @@ func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v
 func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy,
 	rules *statepb.RuleSet, rematched []*statepb.AdoptDurable) error {
 	t := r.Finder.TargetOf(c, h)
+	if level, name := store.LevelOfMatchers(definition); level > 0 {
+		if err := t.ReachLevel(ctx, level, "the matcher of durable "+name); err != nil {
+			return err
+		}
+	}
 	if level := store.LevelOfRules(rules); level > 0 {
 		return t.ReachLevel(ctx, level, "a rule of the definition")
 	}
@@ -165,11 +170,6 @@ func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catal
 	}
 	if i := slices.IndexFunc(c.Stores, func(s catalog.StoreView) bool { return s.RefuseUnwanted }); i >= 0 {
 		return t.ReachLevel(ctx, store.LevelUnwanted, "the key unwanted of store "+c.Stores[i].Name)
-	}
-	if name := store.WithOperators(definition); name != "" {
-		if err := t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name); err != nil {
-			return err
-		}
 	}
 	for i := range c.Stores {
 		if pairs := c.Stores[i].Outgoing; len(pairs) > 0 {

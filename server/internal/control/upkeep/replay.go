@@ -50,7 +50,7 @@ func (up *Upkeep) replay(running context.Context, h *hosted.Service) time.Durati
 
 // backfill brings one replay a step further.
 func (up *Upkeep) backfill(ctx context.Context, h *hosted.Service, r store.Replay) error {
-	matcher, err := message.ParseMatcher(translate.OrAll(r.Matcher))
+	matcher, err := message.ParseStoredMatcher(translate.OrAll(r.Matcher))
 	if err != nil {
 		return err
 	}

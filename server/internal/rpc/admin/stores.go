@@ -297,15 +297,12 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 	if m.GetFrom() == nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "say from which message durable %s is rewound: an id or a time", m.GetDurable())
 	}
-	id, last, needs := uint64(0), uint64(0), ""
+	id, needs := uint64(0), ""
 	err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Service, d store.Durable) {
 		id, needs = d.ID(), svc.RewindNeeds(d.ID(), translate.Start(m.GetFrom()))
-		if st, ok := svc.Store(t.Store.ID); ok {
-			last = uint64(st.LastID())
-		}
 	})
-	if from := m.GetFrom().GetId(); err == nil && from > max(last, 1) {
-		err = fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no message %v yet; its last one is %v", t.Store.Name, message.ID(from), message.ID(last))
+	if err == nil {
+		err = t.CheckStart(ctx, m.GetFrom())
 	}
 	if err == nil {
 		err = adm.Finder.RequireDurables(ctx, t.Cluster)

@@ -1,6 +1,7 @@
 package messaging
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -94,7 +95,8 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 	_, term := t.Service.Group.Leader()
 	p.rejects = len(p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskBriefly)) == 0
 	return &perdurepb.SubscribeOpened{
-		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept, Warnings: t.Warnings(guard.CallerOf(ctx), open.GetMatcher()),
+		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept,
+		Warnings:     t.Warnings(guard.CallerOf(ctx), open.GetMatcher(), d.matcher),
 		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Rules: translate.RulesText(&d.rules),
 		Term: term, CreditMessages: credit.Messages, CreditBytes: credit.Bytes, Created: created, Store: t.Store.Name, Lineage: lineage, LastingLineage: p.lasting, FromId: uint64(p.from), NoLocal: p.noLocal,
 		HeartbeatMs: uint64(p.liveness.Heartbeat.Milliseconds()), TimeoutMs: uint64(p.liveness.Timeout.Milliseconds()), Expired: d.expired,
@@ -229,8 +231,9 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 func (w *wish) differs(d *durableInfo) error {
 	const advice = "give the same or none, or use another name; perdure durable change or the call ChangeDurable changes a dynamic durable, " +
 		"and the realm definition a listed one"
-	if have := translate.OrAll(d.matcher); w.matcher != "" && w.matcher != have {
-		return fault.Newf(perdurepb.Reason_REASON_MATCHER_MISMATCH, "durable %s has the matcher %s, not %s; %s", w.name, have, w.matcher, advice)
+	if have := translate.OrAll(d.matcher); w.matcher != "" && !message.SameStored(w.parsed.Stored(have), have) {
+		exists, _ := message.Readings(have)
+		return fault.Newf(perdurepb.Reason_REASON_MATCHER_MISMATCH, "durable %s has the matcher %s, not %s; %s", w.name, cmp.Or(exists, have), w.matcher, advice)
 	}
 	if text := translate.Difference(&d.rules, d.deletesFailed, w.text); text != "" {
 		return fault.Newf(perdurepb.Reason_REASON_RULES_MISMATCH, "durable %s has %s; %s", w.name, text, advice)
@@ -277,14 +280,21 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	if err == nil && len(own) > 0 {
 		err = t.ReachLevel(ctx, store.LevelOfOwn(own), "a durable with rules of its own")
 	}
-	if err == nil && w.parsed.HasOperators() {
-		err = t.ReachLevel(ctx, store.LevelOperators, "the matcher of durable "+name)
+	if err == nil && !kind.Keyed() && !deleted { // a subscriber whose durable has expired is told of its gap
+		err = t.CheckStart(ctx, open.GetFrom())
+	}
+	matcher := w.matcher
+	if matcher != "" {
+		matcher = t.StoredMatcher(w.parsed, "")
+	}
+	if level := store.LevelOfMatcher(matcher); err == nil && level > 0 {
+		err = t.ReachLevel(ctx, level, "the matcher of durable "+name)
 	}
 	if err != nil {
 		return r, err
 	}
 	create := &statepb.CreateDurable{
-		Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: w.matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
+		Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
 	}
 	command := store.AppendCreateDurable(nil, create)
 	if from := open.GetFrom(); len(own) > 0 {

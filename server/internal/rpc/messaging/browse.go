@@ -41,18 +41,21 @@ type browsing struct {
 	request   *perdurepb.BrowseRequest
 	reading   store.Reading
 	matcher   *message.Matcher
-	lineage   uint64
-	forks     []*perdurepb.Fork
-	putsFrom  message.ID
-	hasMaps   bool   // independent ones
-	left      uint64 // messages to send; 0 is no limit
-	beat      time.Duration
-	sent      time.Time // the last frame
-	missing   int       // how often the batch at reading.From was missing
-	chosen    []int     // scratch
-	held      *meter.Call
-	delays    []store.RunningDelays // for each batch of the last look
-	entry     raftlog.EntryReader   // kept while the next batch lies in the same entry
+
+	retainedFrom message.ID // set if the retention has dropped the start
+
+	lineage  uint64
+	forks    []*perdurepb.Fork
+	putsFrom message.ID
+	hasMaps  bool   // independent ones
+	left     uint64 // messages to send; 0 is no limit
+	beat     time.Duration
+	sent     time.Time // the last frame
+	missing  int       // how often the batch at reading.From was missing
+	chosen   []int     // scratch
+	held     *meter.Call
+	delays   []store.RunningDelays // for each batch of the last look
+	entry    raftlog.EntryReader   // kept while the next batch lies in the same entry
 }
 
 // Browse implements perdurepb.MessagesServer.
@@ -115,7 +118,7 @@ func (b *browsing) run(ctx context.Context) error {
 		return err
 	}
 	opened.LastId, opened.Lineage, opened.Forks, opened.IndependentMaps = uint64(b.reading.Until), b.lineage, b.forks, b.hasMaps
-	opened.PutsFrom = uint64(b.putsFrom)
+	opened.PutsFrom, opened.RetainedFrom = uint64(b.putsFrom), uint64(b.retainedFrom)
 	if err := b.send(&perdurepb.BrowseResponse{Opened: opened}); err != nil {
 		return err
 	}
@@ -179,6 +182,10 @@ func (b *browsing) look(ctx context.Context) (found []store.Found, next message.
 		}
 		b.lineage, b.forks, b.hasMaps = lineage, forksProto(st), st.HasIndependentMaps()
 		b.putsFrom = svc.Machine.PutsFrom(st)
+		start := &perdurepb.From{Id: b.request.GetFromId(), Time: b.request.GetFromStamp(), Exact: true}
+		if r := t.Reach(svc, start); r.Gone && name == "" {
+			b.retainedFrom = r.First
+		}
 		if b.reading.Until == 0 {
 			b.reading.Until = st.LastID()
 		} else if b.reading.Until > st.LastID() { // possible only if staleness is allowed

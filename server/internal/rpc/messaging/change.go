@@ -31,7 +31,7 @@ func (msg *Messaging) ChangeDurable(ctx context.Context, m *perdurepb.ChangeDura
 	if err != nil {
 		return nil, t.Fault(err)
 	}
-	return &perdurepb.ChangeDurableResponse{Durable: d, Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher())}, nil
+	return &perdurepb.ChangeDurableResponse{Durable: d, Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher(), d.GetMatcher())}, nil
 }
 
 // change judges a request, proposes it, and describes the durable afterwards.
@@ -55,7 +55,7 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 			return nil, fault.Newf(perdurepb.Reason_REASON_NO_TEMPLATE, "endpoint %s has no template for %v durables, so it cannot give durable %s "+
 				"another matcher; add one under templates, or use an endpoint that has one", t.Endpoint.Name, kind, before.Name)
 		}
-		if c.Matcher = new(matcher.String()); *c.Matcher != translate.OrAll(before.Matcher) {
+		if c.Matcher = new(t.StoredMatcher(matcher, before.Matcher)); *c.Matcher != translate.OrAll(before.Matcher) {
 			claim.matcher = matcher
 		}
 	}
@@ -64,7 +64,7 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 			return nil, err
 		}
 	}
-	level := store.LevelOfOwn(c.Own)
+	level := max(store.LevelOfOwn(c.Own), store.LevelOfMatcher(c.GetMatcher()))
 	if m.GetPolicies() != 0 {
 		level = max(level, store.LevelChangeIf)
 		c.Condition, err = msg.Virtual.OnPolicies(ctx, t, m.GetPolicies())

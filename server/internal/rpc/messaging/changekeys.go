@@ -133,7 +133,7 @@ func keptBy(d store.Durable, i int, batch []byte) error {
 	if err != nil {
 		return batchFault(uint64(i+1), err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
 	}
-	wants, err := message.ParseMatcher(translate.OrAll(d.Matcher()))
+	wants, err := message.ParseStoredMatcher(translate.OrAll(d.Matcher()))
 	if err != nil {
 		return err
 	}

@@ -31,7 +31,7 @@ func (msg *Messaging) EnsureDurable(ctx context.Context, m *perdurepb.SubscribeO
 	}
 	return &perdurepb.SubscribeOpened{
 		DurableId: d.id, Durable: d.name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Created: created, Store: t.Store.Name,
-		Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher()), Rules: translate.RulesText(&d.rules),
+		Warnings: t.Warnings(guard.CallerOf(ctx), m.GetMatcher(), d.matcher), Rules: translate.RulesText(&d.rules),
 	}, nil
 }
 

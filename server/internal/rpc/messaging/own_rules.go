@@ -11,9 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/translate"
@@ -38,7 +36,7 @@ func (msg *Messaging) ownRules(t *route.Target, template *realm.Template, text s
 	switch {
 	case !all.Limited():
 	case realm.NamesOldest(text):
-		encoded.DiscardOldest = template.DiscardRefuse || msg.recordsOldest(t)
+		encoded.DiscardOldest = template.DiscardRefuse || t.HasSafeDefaults()
 	case !upgraded, template.Limited(), !all.DropsOldest():
 	case !template.Allows("discard"):
 		return nil, badRule("discard", "is missing, and template "+template.Name+" does not allow refuse; "+
@@ -48,15 +46,6 @@ func (msg *Messaging) ownRules(t *route.Target, template *realm.Template, text s
 		return nil, nil
 	}
 	return store.EncodeOwn(encoded), nil
-}
-
-// recordsOldest reports whether own rules can say that a program has named discard: oldest. A queue of AMQP needs no such record.
-func (msg *Messaging) recordsOldest(t *route.Target) bool {
-	v := msg.Realm.View()
-	if storename.MayBeVirtual(t.Store.Name) && v.Realm.VirtualStores()[t.Store.Name] != nil {
-		return false
-	}
-	return v.Level >= catalog.LevelSafe
 }
 
 // chooseOldest gives discard: oldest to a durable that refuses only because no program has named a discard, if the subscriber

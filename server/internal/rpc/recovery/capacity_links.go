@@ -160,7 +160,7 @@ func (l *linkCapacity) add(v *catalog.View, path linkPath, limits []durableLimit
 
 // matcherOrAll takes a matcher of a later release for one that matches all messages.
 func matcherOrAll(text string) *message.Matcher {
-	m, err := message.ParseMatcher(text)
+	m, err := message.ParseStoredMatcher(text)
 	if err != nil {
 		return nil
 	}

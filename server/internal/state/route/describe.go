@@ -47,6 +47,6 @@ func (t *Target) Describe(svc *service.Service, d store.Durable) *perdurepb.Dura
 		Store: t.Store.Name, Name: d.Name(), Kind: perdurepb.Kind(d.Kind()), Matcher: d.Matcher(), Prefetch: uint64(t.Prefetch(d)),
 		Dynamic: d.Dynamic(), Template: d.Template(), Paused: d.Paused(), Rules: translate.RulesText(&rules), OwnRules: translate.OwnText(d.Own()),
 		Pending: d.Pending().Len(), Levels: d.Priorities(), Leaving: svc.Leaving(d), Failed: failed, FailedWhy: why,
-		FirstStamp: stamp, FirstExpires: d.Expiring(),
+		FirstStamp: stamp, FirstExpires: d.Expiring(), ReplayLeft: svc.Machine.ReplayLeft(d), Suspended: svc.Suspended(),
 	}
 }

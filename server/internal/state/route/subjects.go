@@ -82,11 +82,23 @@ func severalEndpoints(touched []*realm.Endpoint) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the subjects belong to several endpoints (%s), and a durable has one store; subscribe at each endpoint, and join the subscriptions with client.Merge", strings.Join(names, ", "))
 }
 
-// Warnings returns the warnings about a subscriber's matcher. They reveal no endpoint that the user may not know.
-func (t *Target) Warnings(who access.Principal, matcher string) []string {
+// Warnings returns the warnings about a subscriber's matcher. stored is that of its durable.
+func (t *Target) Warnings(who access.Principal, matcher, stored string) []string {
 	if matcher == "" {
 		return nil
 	}
+	warnings := t.doubts(who, matcher)
+	if message.PresenceWarning(matcher) == "" || t.isVirtual() {
+		return warnings
+	}
+	if old := message.PresenceWarning(stored); old != "" {
+		warnings = append(warnings, old)
+	}
+	return warnings
+}
+
+// doubts returns the probable mistakes in a matcher. They reveal no endpoint that the user may not know.
+func (t *Target) doubts(who access.Principal, matcher string) []string {
 	var offered []string
 	if v := t.finder.Realm.View(); len(t.Store.Incoming) == 0 {
 		for _, name := range t.Store.Endpoints {

@@ -7,7 +7,9 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -178,6 +180,24 @@ func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string)
 		t.finder.Process.NoteRaised(t.Cluster.Name, uint32(level), what)
 	}
 	return err
+}
+
+// HasSafeDefaults reports whether the durables that programs create in the store get the defaults of level 5. A queue of AMQP follows its protocol.
+func (t *Target) HasSafeDefaults() bool {
+	return !t.isVirtual() && t.finder.Realm.View().Level >= catalog.LevelSafe
+}
+
+// isVirtual reports whether the store belongs to a virtual host.
+func (t *Target) isVirtual() bool {
+	return storename.MayBeVirtual(t.Store.Name) && t.finder.Realm.View().Realm.VirtualStores()[t.Store.Name] != nil
+}
+
+// StoredMatcher returns the text that a durable of the store keeps for a program's matcher. present is the one that it replaces, or "".
+func (t *Target) StoredMatcher(m *message.Matcher, present string) string {
+	if t.HasSafeDefaults() {
+		return m.Stored(present)
+	}
+	return m.String()
 }
 
 // Noconfirm reports whether publishers to the store get no confirmations.

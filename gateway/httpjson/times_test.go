@@ -1,0 +1,22 @@
+package httpjson
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+)
+
+func TestTimesNeedAnOffset(t *testing.T) {
+	for text, refused := range map[string]bool{
+		`"2030-01-02T15:04:05Z"`: false, `"2030-01-02 15:04-05:00"`: false, `"2030-01-02T15:04:05"`: true, `"2030-01-02"`: true,
+	} {
+		_, ofParameter := ParseTime(json.RawMessage(text))
+		_, ofRecord := ParseMessage(json.RawMessage(`{"body":"x","deliver_at":` + text + `}`))
+		_, ofLoose := ParseMessage(json.RawMessage(`{"body":"x","headers":{"n":1},"deliver_at":` + text + `}`))
+		for i, err := range []error{ofParameter, ofRecord, ofLoose} {
+			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "no offset") {
+				t.Errorf("%s, way %d: %v", text, i, err)
+			}
+		}
+	}
+}
