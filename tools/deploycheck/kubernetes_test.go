@@ -44,10 +44,8 @@ func TestKubernetes(t *testing.T) {
 	perdure := client(func(args ...string) string { return output(t, k.application(args...)) })
 	perdure("pub", "default", "before the update")
 
-	// The operators' port gives metrics to everyone who reaches it. All APIs demand a certificate.
-	_, err := get("https://" + k.pods[0].address + ":7402/metrics")
-	check(t, err)
-	for _, route := range []string{"7402/api/v1/status", "7403/v1/endpoints/default/messages"} {
+	// The metrics and all APIs demand a certificate.
+	for _, route := range []string{"7402/metrics", "7402/api/v1/status", "7403/v1/endpoints/default/messages"} {
 		if _, err := get("https://" + k.pods[0].address + ":" + route); err == nil || !strings.Contains(err.Error(), "401 Unauthorized") {
 			t.Errorf("%s without a certificate: %v", route, err)
 		}
