@@ -60,7 +60,7 @@ type term struct {
 //
 // Two operators stand alone:
 //
-//	"name": {"exists": true}           there is a field of that name, with any value; with false, there is none
+//	"name": {"exists": true}           the message has the field, with any value; false asks that it lacks the field
 //	"name": {"truthy": true}           the same as a bare true, and likewise for false
 //
 // Strings have at most 256 bytes. Names follow ValidName, and each is used once. White

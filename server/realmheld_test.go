@@ -117,7 +117,7 @@ func testLaterKeysNeedAllServers(t *testing.T) {
 	}
 }
 
-// The server writes maps: independent into a new store by itself. That must not need a founder whom nobody has asked since the founding.
+// The server adds maps: independent to a new store. It must accept that first definition while one founding server is down.
 func TestFirstDefinitionWithoutAFounder(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
