@@ -5,8 +5,9 @@
 // and reports no problem, such as a full disk. A realm is healthy if its clusters are, every server that it
 // needs answers, every core server helps to keep the definition, and no durable has stuck keys.
 //
-// New dead letters and backlogs without a subscriber are a [Notice]. The servers do their job then, so the
-// realm stays healthy, and maintenance can continue. The console is green only without notices.
+// New dead letters are a [Notice], and so is a backlog that is stuck, paused or without a subscriber. The servers
+// do their job then, so the realm stays healthy, and maintenance can continue. The console is green only without
+// notices. [Backlog.State] judges a durable, and also a queue of AMQP.
 //
 // [Examine] judges the whole realm. [Check] judges only clusters, and can wait until they are healthy: call
 // it between the steps of a rolling restart. [Judge] and [Attention] serve programs that also show the

@@ -89,6 +89,9 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 	if !isDown(s, c.Leader) {
 		h.Leader = c.Leader
 	}
+	if c.Suspended {
+		h.Problems = append(h.Problems, Problem{What: "the cluster is suspended", Do: "perdure cluster resume " + usertext.ShellQuote(c.Name) + " ends that"})
+	}
 	fenced := 0
 	for i := range c.Services {
 		svc := &c.Services[i]
@@ -123,9 +126,6 @@ func healthOf(s *client.Status, c *client.ClusterStatus, before committed) Clust
 	}
 	if p := standbyProblem(c.Sites); p != nil {
 		h.Problems = append(h.Problems, *p)
-	}
-	if c.Suspended {
-		h.Problems = append(h.Problems, Problem{What: "the cluster is suspended", Do: "perdure cluster resume " + usertext.ShellQuote(c.Name) + " ends that"})
 	}
 	for _, text := range c.Problems {
 		h.Problems = append(h.Problems, Problem{What: text})

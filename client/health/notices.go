@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/storename"
 )
@@ -19,9 +18,9 @@ const (
 	mostNotices = 20
 )
 
-// Notice names a dead-letter store with a letter of the last hour, or a durable that is [Unread].
+// Notice names a dead-letter store with a letter of the last hour, or a durable whose due messages wait for one of the reasons of [State].
 type Notice struct {
-	Kind     string `json:"kind"` // dead-letters or no-subscriber
+	Kind     string `json:"kind"` // dead-letters, stuck, paused or no-subscriber
 	Store    string `json:"store"`
 	Durable  string `json:"durable,omitempty"`
 	Messages uint64 `json:"messages"` // all letters of the store, or the due messages of the durable
@@ -37,17 +36,25 @@ func (n Notice) rank() int {
 	return 0
 }
 
-// Unread reports whether a durable has messages to deliver, and no subscriber. Delayed or leased messages and the values
-// of keys do not count, nor does a durable that an operator has paused. Only the leader knows the subscribers.
-func Unread(d *client.DurableStatus) bool {
-	if _, isBuffer := deadletter.Parse(d.Name); isBuffer { // the status has a problem if its letters wait for long
-		return false
+// noticeKinds has the kinds of notices, in the order of a list.
+var noticeKinds = []string{"dead-letters", string(Stuck), string(Paused), string(NoSubscriber)}
+
+// durableNotices returns the notices about the durables of a store.
+func durableNotices(c *client.ClusterStatus, st *client.StoreStatus) (list []Notice) {
+	if c.Leader == "" { // only a leader knows the subscribers
+		return nil
 	}
-	return (d.Type == "standard" || d.Type == "shared") && !d.Paused && d.Subscribers == 0 && d.Pending > d.Delayed+d.Unacked
+	for i := range st.Durables {
+		d := &st.Durables[i]
+		kind := string(BacklogOf(d, c.Suspended).State())
+		if d.Pending > d.Delayed && slices.Contains(noticeKinds, kind) {
+			list = append(list, Notice{Kind: kind, Store: st.Name, Durable: d.Name, Messages: d.Pending - d.Delayed, Age: d.OldestDueAge})
+		}
+	}
+	return list
 }
 
-// notices returns the first notices of a status, and the number of the others. Dead letters come first, and then
-// the largest backlogs.
+// notices returns the first notices of a status, and the number of the others. Within a kind, the largest backlogs come first.
 func notices(s *client.Status) (list []Notice, more int) {
 	list = []Notice{}
 	for _, c := range s.Clusters {
@@ -55,15 +62,12 @@ func notices(s *client.Status) (list []Notice, more int) {
 			if st.DeadLetters > 0 && st.NewestLetterAge < lettersNew {
 				list = append(list, Notice{Kind: "dead-letters", Store: st.Name, Messages: st.DeadLetters, Age: st.NewestLetterAge})
 			}
-			for i := range st.Durables {
-				if d := &st.Durables[i]; c.Leader != "" && !c.Suspended && Unread(d) {
-					list = append(list, Notice{Kind: "no-subscriber", Store: st.Name, Durable: d.Name, Messages: d.Pending - d.Delayed, Age: d.OldestDueAge})
-				}
-			}
+			list = append(list, durableNotices(&c, &st)...)
 		}
 	}
 	slices.SortStableFunc(list, func(a, b Notice) int {
-		return cmp.Or(cmp.Compare(a.rank(), b.rank()), cmp.Compare(a.Kind, b.Kind), cmp.Compare(b.Messages, a.Messages))
+		byKind := slices.Index(noticeKinds, a.Kind) - slices.Index(noticeKinds, b.Kind)
+		return cmp.Or(cmp.Compare(a.rank(), b.rank()), byKind, cmp.Compare(b.Messages, a.Messages))
 	})
 	more = max(len(list)-mostNotices, 0)
 	return list[:len(list)-more], more

@@ -15,7 +15,6 @@ func TestNoticesNameNewLettersAndUnreadBacklogs(t *testing.T) {
 		{Name: "orders", Durables: []client.DurableStatus{
 			{Name: "empty", Type: "shared"},
 			{Name: "read", Type: "shared", Pending: 9, Subscribers: 1},
-			{Name: "paused", Type: "shared", Pending: 9, Paused: true},
 			{Name: "later", Type: "shared", Pending: 9, Delayed: 9},
 			{Name: "leased", Type: "shared", Pending: 9, Unacked: 9},
 			{Name: "values", Type: "map", Pending: 9},

@@ -9,15 +9,13 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/server/metrics"
 )
-
-// stuckAfter is the age of a message from which a queue with consumers is stuck, as in the alert PerdureQueueStuck.
-const stuckAfter = 15 * time.Minute
 
 // oldestAge returns the age of the first message of a durable. It is 0 if there is none, or if the leader runs release 0.4.0.
 func oldestAge(d *client.DurableInfo) time.Duration {
@@ -31,7 +29,7 @@ func oldestAge(d *client.DurableInfo) time.Duration {
 func backlogOf(d *client.DurableInfo) metrics.Backlog {
 	return metrics.Backlog{
 		Durable: d.Name, Pending: d.Pending, Ready: vhost.Ready(d), Unacked: d.Unacked, OldestAge: oldestAge(d), Expiring: d.FirstExpires,
-		Acknowledged: d.Acked, Failed: d.Dropped.Failed, Expired: d.Dropped.Expired, Discarded: d.Dropped.Discarded,
+		Acknowledged: d.Acked, Failed: d.Dropped.Failed, Expired: d.Dropped.Expired, Discarded: d.Dropped.Discarded, Paused: d.Paused,
 	}
 }
 
@@ -44,18 +42,26 @@ func statsOf(h *vhost.Host, durables []*client.DurableInfo) []queueStats {
 	return queuesAmong(h, backlogs)
 }
 
-// notice returns the kind of notice that the messages of a queue deserve, or "".
+// notice returns the kind of notice that the messages of a queue deserve, or "". A gateway does not know of suspensions.
 func (q *queueStats) notice(p queuePurpose) string {
-	switch b := &q.backlog; {
-	case b.OldestAge > stuckAfter && (q.consumers > 0 || b.Ready == 0 && p == ""):
-		return amqpview.Stuck
-	case q.consumers > 0 || b.Ready == 0 || p == purposeDelay:
-		return ""
-	case p == purposeParking:
-		return amqpview.Parked
+	b := health.Backlog{Subscribers: uint64(q.consumers), Ready: q.backlog.Ready}
+	if q.consumers > 0 || p == "" { // the others are meant to keep their messages
+		b.Paused = q.backlog.Paused
+		b.Age = q.backlog.OldestAge
 	}
-	return amqpview.NoConsumer
+	switch b.State() {
+	case health.Paused:
+		return amqpview.Paused
+	case health.NoSubscriber:
+		return unreadNotices[p]
+	case health.Stuck:
+		return amqpview.Stuck
+	}
+	return ""
 }
+
+// unreadNotices has the notice for a queue without consumers. One that delays messages needs none.
+var unreadNotices = map[queuePurpose]string{"": amqpview.NoConsumer, purposeParking: amqpview.Parked}
 
 // addDetails gives details to the queues whose durables are known.
 func addDetails(ctx context.Context, h *vhost.Host, all []*countedQueue, ways bool) error {

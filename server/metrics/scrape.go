@@ -59,6 +59,7 @@ type Backlog struct {
 	Ready, Unacked uint64 // of Pending: messages that wait for a subscriber, and those that subscribers hold
 	OldestAge      time.Duration
 	Expiring       bool // the oldest message has a time to live of its own
+	Paused         bool
 
 	Acknowledged, Failed, Expired, Discarded uint64 // under all leaders
 }

@@ -14,7 +14,7 @@ type QueueDetail struct {
 	Arrived      uint64        `json:"arrived"`              // ever, under all leaders
 	Acknowledged uint64        `json:"acknowledged"`
 	Delays       bool          `json:"delays,omitempty"`       // its messages wait for their expiry, not for a consumer
-	Notice       string        `json:"notice,omitempty"`       // Stuck, NoConsumer or Parked
+	Notice       string        `json:"notice,omitempty"`       // Stuck, Paused, NoConsumer or Parked
 	DeadLetters  *LetterWays   `json:"dead_letters,omitempty"` // only with Query.Queue
 }
 
@@ -46,6 +46,7 @@ type WaitingLetters struct {
 // The kinds of notices.
 const (
 	Stuck          = "stuck"           // the queue has consumers, and an old message
+	Paused         = "paused"          // an operator has stopped its deliveries
 	NoConsumer     = "no-consumer"     // it has ready messages, and neither delays nor parks them
 	LettersWait    = "letters-wait"    // its dead letters wait for room or for a route
 	Parked         = "dead-letters"    // it keeps the dead letters of other queues
@@ -54,7 +55,7 @@ const (
 )
 
 // NoticeKinds has the kinds in the order of a list: the most urgent first.
-var NoticeKinds = []string{Stuck, NoConsumer, LettersWait, Parked, LettersDropped, LettersSent}
+var NoticeKinds = []string{Stuck, Paused, NoConsumer, LettersWait, Parked, LettersDropped, LettersSent}
 
 // Notice is something that an operator should know about a queue.
 type Notice struct {
