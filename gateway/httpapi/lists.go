@@ -174,9 +174,37 @@ var durableOrders = orders[*client.DurableInfo]{
 	"subscribers": by(func(d *client.DurableInfo) uint64 { return d.Subscribers }),
 }
 
+// judgedDurable is a durable of one store. It has a state and an age only with the parameter detail, because they take a call to every server.
+type judgedDurable struct {
+	*client.DurableInfo
+	State        health.State  `json:"state,omitempty"`
+	OldestDueAge time.Duration `json:"oldest_due_age,omitempty"`
+}
+
+// judged adds the details to durables, if the request asks for them.
+func (c *call) judged(ctx context.Context, durables ...*client.DurableInfo) ([]judgedDurable, error) {
+	rows := make([]judgedDurable, len(durables))
+	for i, d := range durables {
+		rows[i].DurableInfo = d
+	}
+	if !c.Flag("detail") {
+		return rows, nil
+	}
+	backlogs, err := health.AskBacklogs(ctx, c.admin)
+	if err != nil {
+		return nil, err
+	}
+	for i, d := range durables {
+		b := backlogs.Of(d)
+		rows[i].State = b.State()
+		rows[i].OldestDueAge = b.Age
+	}
+	return rows, nil
+}
+
 type durableList struct {
-	Durables []*client.DurableInfo `json:"durables"`
-	Total    int                   `json:"total"`
+	Durables []judgedDurable `json:"durables"`
+	Total    int             `json:"total"`
 }
 
 // listDurables lists the durables of one store.
@@ -199,13 +227,15 @@ func listDurables(ctx context.Context, c *call) (*durableList, error) {
 		}
 	}
 	slices.SortFunc(list, order)
-	return &durableList{pageOf(c, list), len(list)}, nil
+	rows, err := c.judged(ctx, pageOf(c, list)...)
+	return &durableList{rows, len(list)}, err
 }
 
 // durableRow is a durable in the list of the whole realm.
 type durableRow struct {
 	Store string `json:"store"`
 	*client.DurableStatus
+	State  health.State  `json:"state"`
 	Unread bool          `json:"unread"`
 	Rates  *durableRates `json:"rates,omitempty"`
 }
@@ -238,6 +268,17 @@ type realmDurableList struct {
 	listing
 }
 
+// suspendedStores tells for each store whether its cluster is suspended.
+func suspendedStores(s *client.Status) map[string]bool {
+	suspended := map[string]bool{}
+	for _, cluster := range s.Clusters {
+		for _, store := range cluster.Stores {
+			suspended[store.Name] = cluster.Suspended
+		}
+	}
+	return suspended
+}
+
 // listAllDurables lists the durables of all stores.
 func listAllDurables(ctx context.Context, c *call) (*realmDurableList, error) {
 	order, err := rowOrders.chosen(c.Params)
@@ -254,11 +295,12 @@ func listAllDurables(ctx context.Context, c *call) (*realmDurableList, error) {
 	}
 	var list []durableRow
 	stores, warnings := ledStores(s)
+	suspended := suspendedStores(s)
 	found, hide := c.finder(), c.hidden()
 	for store, durables := range stores {
 		for i := range durables {
 			if d := &durables[i]; found(d.Name, store) && !hide.durable(store, d.Name) {
-				row := durableRow{Store: store, DurableStatus: d, Unread: health.Unread(d)}
+				row := durableRow{Store: store, DurableStatus: d, State: health.BacklogOf(d, suspended[store]).State(), Unread: health.Unread(d)}
 				if r := rates[rated{store, d.Name}]; r != nil {
 					row.Rates = &durableRates{r.Delivered, r.Acknowledged, r.Redelivered}
 				}

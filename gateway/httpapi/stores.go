@@ -38,7 +38,7 @@ func purgeStore(ctx context.Context, c *call) (*purgeCount, error) {
 }
 
 type shownDurable struct {
-	*client.DurableInfo
+	judgedDurable
 	Rules    map[string]any `json:"rules,omitzero"`
 	OwnRules map[string]any `json:"own_rules,omitempty"`
 	TTL      time.Duration  `json:"ttl,omitempty"`
@@ -58,7 +58,11 @@ func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
 		}
 	}
 	delete(rules, "durable_ttl") // ttl has it
-	return &shownDurable{d, rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
+	judged, err := c.judged(ctx, d)
+	if err != nil {
+		return nil, err
+	}
+	return &shownDurable{judged[0], rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
 }
 
 // rulesByKey reads the rules that a leader has sent. It returns nil for "".
