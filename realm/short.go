@@ -254,7 +254,8 @@ func (x *expander) endpoint(path string, store *node) {
 	x.put(n, "store", &node{shape: text, text: name})
 	if n.child("templates") == nil && n.child("template") == nil {
 		if len(store.itemsOf("templates")) > 0 {
-			x.warnAt(n.at, path, "has the usual templates, and not those of its store; to use these, name them: {templates: [NAME]}")
+			x.warnAt(n.at, path, "lets programs create durables only from the built-in templates; static durables are not affected. "+
+				"To offer the templates of its store, name them: {templates: [NAME]}")
 		}
 		x.put(n, "templates", &node{shape: text, text: usualWord})
 	}

@@ -265,7 +265,7 @@ func TestWarningsOfStores(t *testing.T) {
 		`{name: a, durables: [{name: d, type: shared, matcher: '{"paid":true}'}]}`:          `true tests for presence: it matches every message with the field "paid"`,
 		`{name: a, durables: [{name: d, type: shared, matcher: '{"n":1, "paid": false}'}]}`: `false tests for presence: it matches only messages without the field "paid"`,
 		`{name: a, durables: [{name: d, type: shared, matcher: '{"paid":"true"}'}]}`:        "",
-		"{name: a, endpoint: true, templates: [{name: t, type: shared}]}":                   "and not those of its store",
+		"{name: a, endpoint: true, templates: [{name: t, type: shared}]}":                   "static durables are not affected",
 	} {
 		r, _, err := ReadOffline("f", []byte("realm: r\nclusters: [{name: c, stores: ["+stores+"]}]"))
 		if err != nil {

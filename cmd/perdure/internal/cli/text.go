@@ -55,6 +55,14 @@ func BriefTime(d time.Duration) string {
 	return fmt.Sprintf("%dd%02dh", s/(24*3600), s/3600%24)
 }
 
+// AgeText formats the age of a message in seconds. 0 means that there is no message.
+func AgeText(seconds float64) string {
+	if seconds == 0 {
+		return "-"
+	}
+	return BriefTime(time.Duration(seconds * float64(time.Second)))
+}
+
 // PendingText returns a number of pending messages, and how many of them wait for their time.
 func PendingText(pending, delayed uint64) string {
 	if delayed == 0 {

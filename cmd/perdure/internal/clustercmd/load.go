@@ -296,6 +296,9 @@ func printLoaded(p *cli.Program, v LoadedView, o *loadOptions, output cli.Format
 			what = "loaded, and resumed"
 		}
 		fmt.Fprintf(w, "cluster %s: %s in %s %s\n", cli.Cell(v.Cluster), cli.CountOf(messages, "message"), cli.BytesText(v.Bytes), what)
+		if v.Loaded {
+			fmt.Fprintln(w, "new messages may get ids such as 1:1 (epoch:number), so that no id is used twice; that does not mean a loss")
+		}
 		if v.Renamed != "" {
 			fmt.Fprintf(w, "the file on server %s is now %s\n", cli.Cell(o.source.server), v.Renamed)
 		}

@@ -71,7 +71,12 @@ func printManifest(w io.Writer, m *statefile.Manifest) {
 			if d.Dynamic {
 				kind += ", dynamic"
 			}
-			durables = append(durables, []any{usertext.Shown(s.Name), usertext.Shown(d.Name), kind, cli.Grouped(d.Pending), cli.Grouped(d.Matched), cli.Grouped(d.Acked)})
+			name := usertext.Shown(d.Name)
+			if d.Name == statefile.RetainedName {
+				name = "(retention)"
+				kind = "kept by the store"
+			}
+			durables = append(durables, []any{usertext.Shown(s.Name), name, kind, cli.Grouped(d.Pending), cli.Grouped(d.Matched), cli.Grouped(d.Acked)})
 		}
 	}
 	cli.PrintTable(w, []string{"store", "batches", "messages", "size", "last id"}, stores)

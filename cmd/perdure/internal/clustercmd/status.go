@@ -239,7 +239,7 @@ func printServices(l *layout, services []ServiceStatusView, led bool) {
 
 func printStores(l *layout, stores []StoreStatusView) {
 	var rows [][]any
-	var paused []string
+	var halted []string
 	for _, s := range stores {
 		cells := []any{cli.Cell(s.Name), cli.Grouped(s.Messages), cli.BytesText(s.Bytes), idsText(s.Messages, s.FirstID, s.LastID)}
 		if len(s.Durables) == 0 {
@@ -252,30 +252,41 @@ func printStores(l *layout, stores []StoreStatusView) {
 			if name, kind := cli.PlainDurable(s.Name, d.Name); kind != "" {
 				d.Name, d.Type, d.matcher = name, kind, ""
 			}
-			if d.Paused {
-				paused = append(paused, fmt.Sprintf("durable %s of store %s is paused", cli.Cell(d.Name), cli.Cell(s.Name)))
+			if why := d.halted(); why != "" {
+				halted = append(halted, fmt.Sprintf("durable %s of store %s is %s", cli.Cell(d.Name), cli.Cell(s.Name), why))
 			}
 			rows = append(rows, append(cells[:4:4], cli.Cell(d.Name), typeText(&d), cli.PendingText(d.Pending, d.Delayed),
-				cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), cli.Cell(d.matcher)))
+				cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), cli.AgeText(d.OldestDue), cli.Cell(d.matcher)))
 		}
 	}
 	l.say("")
 	l.table([]cli.Column{
 		{Title: "store", Elastic: true}, {Title: "messages"}, {Title: "size", Spare: 1}, {Title: "ids", Spare: 4},
 		{Title: "durable", Elastic: true}, {Title: "type", Spare: 2}, {Title: "pending"}, {Title: "unacked"},
-		{Title: "subscribers", Spare: 3}, {Title: "matcher", Elastic: true, Spare: 5},
+		{Title: "subscribers", Spare: 3}, {Title: "oldest", Spare: 3}, {Title: "matcher", Elastic: true, Spare: 5},
 	}, rows)
-	// A paused durable must not look like one that works, also without the column for the type.
+	// A paused or stuck durable must not look like one that works, also without the column for the type.
 	if slices.Contains(l.omitted, "type") {
-		for _, text := range paused {
+		for _, text := range halted {
 			l.say("%s", text)
 		}
 	}
 }
 
+// halted returns the state of a durable if the other cells of its row do not show it, or "".
+func (d *DurableStatusView) halted() health.State {
+	switch {
+	case d.Paused: // a pause outlasts a suspension
+		return health.Paused
+	case d.State == health.Stuck:
+		return health.Stuck
+	}
+	return ""
+}
+
 func typeText(d *DurableStatusView) string {
-	if d.Paused {
-		return d.Type + ", paused"
+	if why := d.halted(); why != "" {
+		return d.Type + ", " + string(why)
 	}
 	return d.Type
 }

@@ -154,6 +154,10 @@ type DurableStatusView struct {
 	Subscribers uint64 `json:"subscribers"`
 	Paused      bool   `json:"paused,omitempty"`
 
+	// State is empty if the cluster has no leader. OldestDue is how long the oldest message has been due.
+	State     health.State `json:"state,omitempty"`
+	OldestDue float64      `json:"oldest_due_s,omitempty"`
+
 	Dropped             client.Dropped `json:"dropped,omitzero"`
 	Failed              uint64         `json:"failed,omitempty"`
 	FailedWhy           string         `json:"failed_why,omitempty"`
@@ -162,6 +166,19 @@ type DurableStatusView struct {
 	StuckKeys client.StuckKeys `json:"stuck_keys,omitzero"`
 
 	matcher string // only in the table
+}
+
+func durableViewOf(c *client.ClusterStatus, d *client.DurableStatus) DurableStatusView {
+	b := health.BacklogOf(d, c.Suspended)
+	v := DurableStatusView{
+		Name: d.Name, Type: d.Type, Pending: d.Pending, Unacked: d.Unacked, Delayed: d.Delayed, Subscribers: d.Subscribers, Paused: d.Paused,
+		OldestDue: b.Age.Seconds(), Dropped: d.Dropped, Failed: d.Failed, FailedWhy: d.FailedWhy, NonPersistentMissed: d.NonPersistentMissed,
+		StuckKeys: d.StuckKeys, matcher: d.Matcher,
+	}
+	if c.Leader != "" { // only a leader knows the subscribers
+		v.State = b.State()
+	}
+	return v
 }
 
 // viewOf returns the stable part of a status. Lists can be empty, but not null in JSON.
@@ -201,7 +218,7 @@ func viewOf(s *client.Status) StatusView {
 		for _, y := range x.Stores {
 			store := StoreStatusView{y.Name, y.Messages, y.Bytes, y.FirstID, y.LastID, []DurableStatusView{}, y.ReadOnly}
 			for _, z := range y.Durables {
-				store.Durables = append(store.Durables, DurableStatusView{z.Name, z.Type, z.Pending, z.Unacked, z.Delayed, z.Subscribers, z.Paused, z.Dropped, z.Failed, z.FailedWhy, z.NonPersistentMissed, z.StuckKeys, z.Matcher})
+				store.Durables = append(store.Durables, durableViewOf(&x, &z))
 			}
 			c.Stores = append(c.Stores, store)
 		}

@@ -87,7 +87,7 @@ func newStatusPrinter(p *cli.Program, output cli.Format) *statusPrinter {
 	return &statusPrinter{out: cli.Unescaped(p.Stdout), errs: cli.Unescaped(p.Stderr), output: output}
 }
 
-// show prints a status if it has changed, not counting the counters of the processes and the times of links.
+// show prints a status if it has changed, not counting the counters of the processes and the ages of links and messages.
 func (s *statusPrinter) show(view StatusView) error {
 	text, err := statusText(view, s.output, 0)
 	if err != nil {
@@ -102,6 +102,7 @@ func (s *statusPrinter) show(view StatusView) error {
 		l := &view.Links[i]
 		l.OldestAge, l.ErrorAge, l.FailingFor = 0, 0, 0
 	}
+	view.Clusters = withoutAges(view.Clusters)
 	lasting, err := statusText(view, s.output, 0)
 	if err != nil || bytes.Equal(lasting, s.shown) && s.trouble == "" {
 		return err
@@ -112,6 +113,22 @@ func (s *statusPrinter) show(view StatusView) error {
 	s.shown, s.trouble = lasting, ""
 	_, err = s.out.Write(text)
 	return err
+}
+
+// withoutAges returns a copy of clusters in which no durable has an age.
+func withoutAges(clusters []ClusterStatusView) []ClusterStatusView {
+	clusters = slices.Clone(clusters)
+	for i := range clusters {
+		stores := slices.Clone(clusters[i].Stores)
+		clusters[i].Stores = stores
+		for j := range stores {
+			stores[j].Durables = slices.Clone(stores[j].Durables)
+			for k := range stores[j].Durables {
+				stores[j].Durables[k].OldestDue = 0
+			}
+		}
+	}
+	return clusters
 }
 
 // fail shows that no status came. It shows each reason once.

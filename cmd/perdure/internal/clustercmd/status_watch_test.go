@@ -3,6 +3,7 @@ package clustercmd
 import (
 	"context"
 	"errors"
+	"regexp"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -39,6 +40,8 @@ func TestWatch(t *testing.T) {
 			looks++
 			st := trio()
 			st.Servers[0].Process = &client.ProcessStatus{Uptime: time.Duration(looks) * time.Minute}
+			waiting := client.DurableStatus{Name: "mail", Type: "shared", Pending: 1, Subscribers: 1, OldestDueAge: time.Duration(looks) * time.Hour}
+			st.Clusters[0].Stores = []client.StoreStatus{{Name: "orders", Durables: []client.DurableStatus{waiting}}}
 			switch {
 			case looks == 20:
 				cancel()
@@ -51,6 +54,9 @@ func TestWatch(t *testing.T) {
 		})
 		if err != nil || strings.Count(out.String(), "realm r, revision 1") != 2 || errs.String() != "perdure: no server\\x1b answers\n" {
 			t.Errorf("%v; printed\n%s\nand %q", err, &out, errs.String())
+		}
+		if !regexp.MustCompile(`mail +shared, stuck +1 +0 +1 +1h00m `).MatchString(out.String()) {
+			t.Errorf("the durable lacks its state or its age:\n%s", &out)
 		}
 	})
 }

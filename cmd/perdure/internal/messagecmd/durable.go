@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/usertext"
@@ -39,16 +40,19 @@ func DurableCommand(p *cli.Program) *cobra.Command {
 // DurableView is a durable with -o json.
 type DurableView struct {
 	client.DurableInfo
-	TTL     float64 `json:"durable_ttl_s,omitempty"`
-	Expires float64 `json:"expires_in_s,omitempty"`
+	State health.State `json:"state"`
+	// OldestDue is how long the oldest message has been due.
+	OldestDue float64 `json:"oldest_due_s,omitempty"`
+	TTL       float64 `json:"durable_ttl_s,omitempty"`
+	Expires   float64 `json:"expires_in_s,omitempty"`
 	// Rules are by their keys in the definition. Lists omit them.
 	Rules map[string]any `json:"rules,omitzero"`
 	// OwnRules are those that a program has given.
 	OwnRules map[string]any `json:"own_rules,omitempty"`
 }
 
-func durableView(d *client.DurableInfo) DurableView {
-	return DurableView{DurableInfo: *d, TTL: d.TTL.Seconds(), Expires: d.Expires.Seconds()}
+func durableView(d *client.DurableInfo, b health.Backlog) DurableView {
+	return DurableView{DurableInfo: *d, State: b.State(), OldestDue: b.Age.Seconds(), TTL: d.TTL.Seconds(), Expires: d.Expires.Seconds()}
 }
 
 func durableListCommand(p *cli.Program) *cobra.Command {
@@ -81,6 +85,10 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				stores = append(stores, s.Name)
 			}
 		}
+		backlogs, err := health.AskBacklogs(ctx, a)
+		if err != nil {
+			return err
+		}
 		list := []DurableView{}
 		for _, store := range stores {
 			for d, err := range a.Durables(ctx, store, *prefix) {
@@ -90,23 +98,24 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				list = append(list, durableView(&d))
+				list = append(list, durableView(&d, backlogs.Of(&d)))
 			}
 		}
 		return printPart(p, output, map[string]any{"durables": list}, missing, func(w io.Writer) {
 			rows := make([][]any, len(list))
 			pending, paused := uint64(0), 0
 			for i, d := range list {
-				state := "active"
 				if d.Paused {
-					state = "paused"
 					paused++
 				}
 				pending += d.Pending
-				rows[i] = []any{cli.Cell(d.Store), cli.Cell(d.Name), d.Type, cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers), state}
+				rows[i] = []any{
+					cli.Cell(d.Store), cli.Cell(d.Name), d.Type, cli.PendingText(d.Pending, d.Delayed), cli.Grouped(d.Unacked), cli.Grouped(d.Subscribers),
+					cli.AgeText(d.OldestDue), d.State,
+				}
 			}
 			if len(rows) > 0 {
-				cli.PrintTable(w, []string{"store", "durable", "type", "pending", "unacked", "subscribers", "state"}, rows)
+				cli.PrintTable(w, []string{"store", "durable", "type", "pending", "unacked", "subscribers", "oldest", "state"}, rows)
 				fmt.Fprintln(w)
 			}
 			fmt.Fprintf(w, "%s, %s pending, %d paused\n", cli.CountOf(len(list), "durable"), cli.CountOf(pending, "message"), paused)
@@ -131,7 +140,11 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	if err != nil {
 		return err
 	}
-	view := durableView(d)
+	backlogs, err := health.AskBacklogs(ctx, a)
+	if err != nil {
+		return err
+	}
+	view := durableView(d, backlogs.Of(d))
 	view.OwnRules = ruleSetOf(d.OwnRules)
 	var rules []field
 	if r, err := rulesOf(ctx, a, d); err != nil {
@@ -148,17 +161,27 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)
 	}
-	return printDurable(p, d, rules)
+	return printDurable(p, &view, rules)
 }
 
-func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
+// stateTexts explain the states of a durable.
+var stateTexts = map[health.State]string{
+	health.Active:       "active",
+	health.Suspended:    "suspended: its cluster delivers nothing until perdure cluster resume",
+	health.Paused:       "paused: nothing is delivered until perdure durable resume",
+	health.NoSubscriber: "no-subscriber: its messages wait until a program subscribes",
+	health.Stuck:        "stuck: its subscribers hang, fail on a message, or are far behind",
+}
+
+func printDurable(p *cli.Program, view *DurableView, rules []field) error {
+	d := &view.DurableInfo
 	made := "static: the realm definition lists it"
 	if d.Dynamic {
 		made = "dynamic, from " + cli.Cell(d.Template)
 	}
-	state := "active"
-	if d.Paused {
-		state = "paused: nothing is delivered until perdure durable resume"
+	oldest := ""
+	if view.OldestDue > 0 {
+		oldest = "due for " + cli.AgeText(view.OldestDue)
 	}
 	pending := cli.CountOf(d.Pending, "message")
 	if d.Pending > 0 {
@@ -172,15 +195,15 @@ func printDurable(p *cli.Program, d *client.DurableInfo, rules []field) error {
 		leaving = cli.Grouped(d.Leaving) + ": expired or discarded; waiting for the dead-letter store"
 	}
 	fields := []field{
-		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made}, {"state", state},
-		{"matcher", d.Matcher}, {"prefetch", cli.Grouped(d.Prefetch)},
+		{"durable", cli.Cell(d.Name)}, {"store", cli.Cell(d.Store)}, {"cluster", cli.Cell(d.Cluster)}, {"type", d.Type}, {"made", made},
+		{"state", stateTexts[view.State]}, {"matcher", d.Matcher}, {"prefetch", cli.Grouped(d.Prefetch)},
 	}
 	fields = append(fields, rules...)
 	fields = append(fields, field{"own rules", ownKeys(d)}, field{"pending", pending}, field{"by priority", levelsText(d.Levels)}, field{"leaving", leaving})
 	if d.FailedWhy != "" {
 		fields = append(fields, field{"blocked", cli.CountOf(d.Failed, "message") + " cannot become dead letters: " + usertext.Shown(d.FailedWhy)})
 	}
-	fields = append(fields, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
+	fields = append(fields, field{"oldest", oldest}, field{"unacked", cli.Grouped(d.Unacked)}, field{"acknowledged", cli.Grouped(d.Acked)})
 	for _, dropped := range []struct {
 		why string
 		n   uint64

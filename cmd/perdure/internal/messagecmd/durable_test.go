@@ -13,7 +13,7 @@ func TestDurableShowNamesATrial(t *testing.T) {
 	trial := regexp.MustCompile(`(?m)^trial.* lost with \d+ messages`)
 	for _, d := range []client.DurableInfo{{Name: "jobs"}, {Name: "jobs", Suspects: 3}} {
 		var out strings.Builder
-		if err := printDurable(&cli.Program{Stdout: &out}, &d, nil); err != nil {
+		if err := printDurable(&cli.Program{Stdout: &out}, &DurableView{DurableInfo: d}, nil); err != nil {
 			t.Fatal(err)
 		}
 		if trial.MatchString(out.String()) != (d.Suspects > 0) {

@@ -78,7 +78,7 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 		}
 		var pinned string
 		if s.PinnedBytes >= 1<<10 { // less is within the error of the estimate
-			pinned = cli.BytesText(s.PinnedBytes) + " of settled messages; the cluster frees them from 4 MiB on, at level 0 from 64 MiB"
+			pinned = cli.BytesText(s.PinnedBytes) + " of acknowledged messages are still on disk; they count for no limit, and the cluster frees them by itself"
 		}
 		var spare, evicted string
 		if s.SpareMessages > 0 {
