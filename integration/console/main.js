@@ -8,6 +8,7 @@ import {parseArgs} from 'node:util';
 import {Servers} from './servers.js';
 import {amqp} from './steps/amqp.js';
 import {policies} from './steps/policies.js';
+import * as causes from './steps/causes.js';
 import * as clusters from './steps/clusters.js';
 import * as failures from './steps/failures.js';
 import * as keyboard from './steps/keyboard.js';
@@ -30,6 +31,7 @@ const STEPS = [
   failures.leaderIsKilled, failures.ownServerIsKilled,
   clusters.sites, clusters.afterPromotion, stores.endpoints, stores.manyStores, amqp, policies,
   queues.findAndRetry, queues.waitingLetters, queues.routesAndExport, queues.argumentsAsBadges, queues.overviewCountsOnlyMessages,
+  causes.hungPausedSuspended, causes.anotherTimeZone, causes.deleteAndRetention, causes.keysOfAMap, causes.possibleCountsAndLongSearches,
   security.loginAndPermissions,
 ];
 

@@ -6,7 +6,8 @@ import test from 'node:test';
 
 // Node takes a .js file without a package.json for a script, so the source is imported as data.
 const load = name => import(`data:text/javascript,${encodeURIComponent(readFileSync(new URL(`../../gateway/console/static/lib/${name}.js`, import.meta.url), 'utf8'))}`);
-const [{compare, merge}, format, {HOUR, Samples}, {QueueRates, trend}] = await Promise.all(['diff', 'format', 'samples', 'queue-flow'].map(load));
+const [{compare, merge}, format, {HOUR, Samples}, {QueueRates, trend}, {parseStart}] =
+  await Promise.all(['diff', 'format', 'samples', 'queue-flow', 'start'].map(load));
 
 const text = lines => [...lines].map(line => line + '\n').join('');
 
@@ -34,6 +35,22 @@ test('merge takes the changes of both sides, and marks conflicts', () => {
   assert.deepEqual(merged('abc', 'aXc', 'aXc'), {text: text('aXc'), conflicts: []});
   assert.deepEqual(merged('abc', 'aXc', 'aYc'), {text: text(['a', '<<<<<<< yours', 'X', '=======', 'Y', '>>>>>>> theirs', 'c']), conflicts: [2]});
   assert.equal(merge('a\r\nb\r\nc\r\n', 'X\nb\nc\n', 'a\r\nb\r\nY\r\n', 'theirs').text, 'X\nb\nY\n');
+});
+
+test('a start is an id, an age, or a time in the zone of the browser', () => {
+  process.env.TZ = 'Europe/Berlin';
+  const read = typed => JSON.parse(JSON.stringify(parseStart(typed, new Date('2026-03-04T23:30:00Z'))));
+  for (const [typed, want] of Object.entries({
+    ' ': {}, '58': {id: '58'}, '2:1500': {id: '2:1500'}, '1:7': {id: '1:7'}, '1:75': {id: '1:75'}, 'id 13:12': {id: '13:12'},
+    '10m ago': {age: '10m'}, '1h 30m': {age: '1h 30m'}, '2 hours ago': {age: '2 hours'},
+    '14:12:00': {time: '2026-03-05T13:12:00.000Z'}, '9:05': {time: '2026-03-05T08:05:00.000Z'},
+    '2026-07-04': {time: '2026-07-03T22:00:00.000Z'}, '2026-03-04 14:12': {time: '2026-03-04T13:12:00.000Z'},
+    '2026-03-04T14:12:03.5Z': {time: '2026-03-04T14:12:03.500Z'}, '2026-03-04 14:12 -05:00': {time: '2026-03-04T19:12:00.000Z'},
+  })) assert.deepEqual(read(typed), want, typed);
+  assert.throws(() => read('13:12'), /can be a time or an id/);
+  for (const typed of ['2026-02-30', '2026-03-29 02:30', '25:00:00']) assert.throws(() => read(typed), /does not exist/, typed);
+  for (const typed of ['yesterday', '2026-03-04 noon']) assert.throws(() => read(typed), /such as/, typed);
+  assert.equal(format.zoned('2026-07-04T12:00:00Z'), '2026-07-04 14:00:00 (UTC+02:00, Europe/Berlin)');
 });
 
 test('message ids keep all their bits', () => {

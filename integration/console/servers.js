@@ -86,6 +86,11 @@ export class Servers {
     throw new Error('the program traffic ended; traffic.log says why');
   }
 
+  /** Starts a command of perdure that runs until kill(name). */
+  background(name, ...parameters) {
+    this.#spawn(name, this.program, parameters);
+  }
+
   /** Runs a command of perdure, and returns its output. */
   async cli(...parameters) {
     const env = {...this.#environment, ...this.login, PERDURE_TIMEOUT: '30s'};

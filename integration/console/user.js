@@ -28,13 +28,26 @@ export class User {
   requests = []; // to the API
 
   /** shots is the directory for screenshots, if they are wanted. */
-  static async arrive(browser, origin, shots) {
-    const context = await browser.newContext({viewport: SIZES.wide, colorScheme: 'light'});
+  static async arrive(browser, origin, shots, timezoneId) {
+    const context = await browser.newContext({viewport: SIZES.wide, colorScheme: 'light', timezoneId});
     context.setDefaultTimeout(DEADLINE);
     const user = Object.assign(new User(), {page: await context.newPage(), origin, shots});
     user.#watch();
     await user.page.goto(origin);
     return user;
+  }
+
+  /** Lets a second user act, in a browser with cookies of its own. It may have another address or time zone. */
+  async another({origin = this.origin, zone}, act) {
+    const other = await User.arrive(this.page.context().browser(), origin, this.shots, zone);
+    try {
+      await act(other);
+    } catch (error) {
+      throw new Error(`the second user failed, and sees:\n${await other.page.locator('body').innerText()}`, {cause: error});
+    } finally {
+      this.faults.push(...other.faults);
+      await other.page.context().close();
+    }
   }
 
   #watch() {

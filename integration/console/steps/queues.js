@@ -65,7 +65,11 @@ export async function findAndRetry(user, servers) {
   assert.doesNotMatch(await user.field('Dead-letter store').innerText(), /amqp/);
   await user.look('dead-letters-queues');
   await user.follow('parked');
+  await user.row('task-10').getByRole('checkbox').check();
   await user.press('Next', user.region('Messages'));
+  await user.row('task-20').waitFor();
+  await user.button('Move 1 chosen').waitFor(); // a tick counts on every page
+  await user.press('Choose none');
   for (const id of ['task-20', 'task-21']) await user.row(id).getByRole('checkbox').check();
   await user.look('queue-parked');
   await user.press('Move 2 chosen');
@@ -93,6 +97,16 @@ export async function findAndRetry(user, servers) {
   await user.look('queue-moved');
   await user.closeDialog();
   for (const [name, ready] of [['tasks', 27], ['aside', 2], ['parked', 1]]) await has(servers, name, 'ready', ready);
+
+  // A retried message is in its own queue. The search also takes its number.
+  await user.open('Queues');
+  await user.follow('tasks');
+  const first = await user.page.getByRole('button', {name: /^Message /}).first().innerText();
+  assert.equal(await user.page.getByRole('button', {name: /^Retry/}).count(), 0);
+  await enter(user, 'Search this queue', first.replace('Message ', ''));
+  await user.press(`Open ${first.toLowerCase()}`);
+  await user.see('task-39', user.dialog);
+  await user.closeDialog();
 }
 
 export async function waitingLetters(user, servers) {

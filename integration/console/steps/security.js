@@ -2,7 +2,9 @@
 
 import assert from 'node:assert/strict';
 import {generateKeyPairSync, sign} from 'node:crypto';
+import {once} from 'node:events';
 import {writeFileSync} from 'node:fs';
+import {createServer, request} from 'node:http';
 import {join} from 'node:path';
 import {program} from '../program.js';
 import {HOSTILE} from '../user.js';
@@ -40,6 +42,32 @@ async function logIn(user, name, password = passwordOf(name)) {
   await user.field('User').fill(name);
   await user.field('Password').fill(password);
   await user.page.keyboard.press('Enter');
+}
+
+// A proxy has an address of its own, and passes the header Host on.
+async function throughProxy(user, token) {
+  const proxy = createServer((asked, answer) => {
+    const headers = {...asked.headers, 'x-forwarded-for': '192.0.2.9', 'x-forwarded-proto': 'http'};
+    const passed = request(user.origin, {method: asked.method, path: asked.url, headers}, got => got.pipe(answer.writeHead(got.statusCode, got.headers)));
+    asked.pipe(passed.on('error', () => answer.destroy()));
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  try {
+    await user.another({origin: `http://127.0.0.1:${proxy.address().port}`}, async remote => {
+      await remote.press('Token');
+      await remote.field('Token').fill(token);
+      await remote.press('Log in');
+      await remote.open('Stores');
+      await remote.follow('notes');
+      await remote.follow('reader');
+      await remote.press('Pause');
+      await remote.confirm('Pause', 'Paused reader.');
+      await remote.press('Resume');
+      await remote.notice('Resumed reader.');
+    });
+  } finally {
+    proxy.close().closeAllConnections();
+  }
 }
 
 export async function loginAndPermissions(user, servers) {
@@ -112,7 +140,12 @@ export async function loginAndPermissions(user, servers) {
   await user.press('Publish a message');
   await user.confirm('Publish', 'Published message');
 
-  await user.press('Log out');
+  writeFileSync(join(servers.directory, 'password'), 'another password of shop');
+  await servers.cli('user', 'passwd', 'shop', '--new-password-file', 'password');
+  await user.see('Your session has ended');
+  await user.look('login-ended');
+  await throughProxy(user, token);
+
   await user.press('Token');
   await user.field('Token').fill(token);
   await user.press('Log in');

@@ -140,14 +140,15 @@ export async function incident(user, servers) {
   await user.see(/\d [MG]iB/, user.row('s2', user.region('Servers')).locator('[data-label=Memory]'));
   await user.look('overview-notices');
   await user.page.getByRole('link', {name: '30 dead letters'}).click();
+  await user.see('The store failed has 30 dead letters');
   await hasRows(user, 'Dead letters', 25);
 
   await user.open('Durables');
   await user.see('No subscriber', rowsOf(user, 'Durables').first());
   await user.see(/1 to 50 of 10,00\d/);
-  await user.press('Dead letters');
+  await user.press('Failed so far');
   await user.see('refunds', rowsOf(user, 'Durables').first());
-  await user.see(/^30$/, rowsOf(user, 'Durables').first().locator('[data-label="Dead letters"]'));
+  await user.see(/^30$/, rowsOf(user, 'Durables').first().locator('[data-label="Failed so far"]'));
   await user.look('durables');
   await user.follow('refunds');
   await user.see('1s, 1m0s', user.region('Rules'));

@@ -54,6 +54,13 @@ export function dateTime(time) {
   return `${t.getFullYear()}-${two(t.getMonth() + 1)}-${two(t.getDate())} ${clock(t)}`;
 }
 
+/** 2026-03-04 14:03:59 (UTC+01:00, Europe/Berlin) */
+export function zoned(time) {
+  const east = -new Date(time).getTimezoneOffset();
+  const offset = `${east < 0 ? '-' : '+'}${two(Math.floor(Math.abs(east) / 60))}:${two(Math.abs(east) % 60)}`;
+  return `${dateTime(time)} (UTC${offset}, ${new Intl.DateTimeFormat().resolvedOptions().timeZone})`;
+}
+
 /** Writes a message id as the command line does: the counter in epoch 0, and "epoch:counter" later. */
 export const messageID = id => id ? inRange(id, 48n) : UNKNOWN;
 

@@ -3,14 +3,14 @@
 import * as api from './api.js';
 import {Live} from './live.js';
 
-/** The answer of GET /session. Its error also tells that the server is gone. */
+/** The answer of GET /session, and whether a login has ended by itself. Its error also tells that the server is gone. */
 export const session = new Live(async before => {
   // The lists of endpoints may be long. They change only with the rest.
   const brief = JSON.stringify(await api.get('/session', {endpoints: false}, 8000));
   if (!session.error && brief === before?.brief) return before;
   const whole = await api.get('/session', {}, 8000);
   setTimeout(() => status.refresh());
-  return {...whole, brief};
+  return {...whole, brief, ended: whole.login_required && (before?.session || before?.ended)};
 }, 2000);
 
 export const mayRead = () => Boolean(session.data?.may?.read_realm && !session.data.login_required);
@@ -18,6 +18,11 @@ export const mayRead = () => Boolean(session.data?.may?.read_realm && !session.d
 export const unreachable = () => session.error?.reason === 'UNREACHABLE';
 
 export const status = new Live(async () => mayRead() ? api.peek('/status', {brief: true}) : undefined, 2000);
+
+/** Returns the names of the suspended clusters. A part has the name of its cluster. */
+export const suspendedClusters = () => [...new Set(status.data?.clusters.filter(c => c.suspended).map(c => c.part_of || c.name))];
+
+export const isSuspended = cluster => suspendedClusters().includes(cluster);
 
 // These return why the user may not do something, or null. The server decides in any case: they only save an attempt.
 

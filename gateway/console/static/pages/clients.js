@@ -30,17 +30,27 @@ export function clientsPage({live}) {
   };
 }
 
+// The gateways of AMQP connect under these names.
+const isInner = client => ['amqp-keeper', 'amqp-publishers'].includes(client.name);
+
+function whyConnected(client) {
+  if (isInner(client)) return 'The servers use this connection to serve AMQP. The page AMQP lists the connections of programs.';
+  if (client.gateway) return 'A worker over HTTP has no stream that a server could end.';
+  return !client.id && 'This client is of an earlier version, and has no id.';
+}
+
 const nameOf = client => client.name || client.id || client.address;
 
 const COLUMNS = [
-  {title: 'Client', cell: c => [nameOf(c), h('small', [c.user && `user ${c.user}`, c.address].filter(Boolean).join(' · '))]},
+  {title: 'Client', cell: c => [nameOf(c),
+    h('small', [isInner(c) && 'part of the server', c.user && `user ${c.user}`, c.address].filter(Boolean).join(' · '))]},
   {title: 'Activity', kind: 'text bare', cell: c => h('ul', c.streams.slice(0, MOST_STREAMS).map(stream),
     c.streams.length > MOST_STREAMS && h('li.muted', `and ${format.number(c.streams.length - MOST_STREAMS)} more`))},
   {title: 'Connected since', kind: 'double', cell: c => [h('span.nowrap', format.dateTime(c.since)), h('small', `to ${format.names(c.servers)}`)]},
   {title: 'Unacked', kind: 'number', cell: c => [format.number(c.unacked), c.leases > 0 && h('small', format.count(c.leases, 'lease'))]},
   {title: 'Actions', kind: 'actions', cell: c => h('div.row', action('Disconnect', () => disconnect(c), {
     looks: 'small danger', about: nameOf(c), denied: cannotAdministerAll(),
-    impossible: c.gateway ? 'A worker over HTTP has no stream that a server could end.' : !c.id && 'This client is of an earlier version, and has no id.',
+    impossible: whyConnected(c),
   }))},
 ];
 

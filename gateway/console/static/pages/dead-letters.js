@@ -21,6 +21,7 @@ const route = store => api.path`/stores/${store}/dead-letters`;
 export function deadLettersPage({parameters, live}) {
   let query = {store: '', origin_store: '', durable: '', matcher: '', ...!hostOf(parameters.store) && parameters};
   const queues = lettersOfQueues(live);
+  const storeFirst = Boolean(query.store); // a link has named it
   const filter = () => ({origin_store: query.origin_store, durable: query.durable, matcher: query.matcher.trim()});
   const filtered = () => Object.values(filter()).some(Boolean);
   const cursor = new Cursor(() => letters.refresh());
@@ -34,8 +35,9 @@ export function deadLettersPage({parameters, live}) {
   const letters = live(async () => {
     const {store} = query;
     if (!store) return;
-    if (!clusters.has(store)) clusters.set(store, (await api.peek(api.path`/stores/${store}`)).cluster);
-    return cannotSee(store) ? undefined : api.peek(route(store), {...filter(), from_id: cursor.from, limit: LIMIT, ...BRIEF});
+    const {cluster, retained: total = 0} = await api.peek(api.path`/stores/${store}`);
+    clusters.set(store, cluster);
+    return cannotSee(store) ? undefined : {...await api.peek(route(store), {...filter(), from_id: cursor.from, limit: LIMIT, ...BRIEF}), total};
   }, 3000);
 
   function search(changes) {
@@ -59,7 +61,7 @@ export function deadLettersPage({parameters, live}) {
   }
 
   function list(data) {
-    return card({},
+    return card({title: `The store ${query.store} has ${format.count(data.total, 'dead letter')}`},
       table({
         label: 'Dead letters', rows: data.letters, key: letter => letter.id, columns: columns(query.store),
         empty: filtered() ? empty('No dead letters found', 'No dead letter fits this search.') : empty('No dead letters', 'No durable has sent one to this store, or an operator has handled them all.'),
@@ -83,10 +85,11 @@ export function deadLettersPage({parameters, live}) {
         about: 'Messages that a subscriber rejected, or that failed too often. Retry them once you have fixed the cause.',
         actions: query.store && allHosts().length === 0 && actions(),
       }),
-      allHosts().length > 0 && [queues(), query.store && h('div.heading', h('h2', 'In stores'), h('div.row', actions()))],
+      allHosts().length > 0 && [!storeFirst && queues(), query.store && h('div.heading', h('h2', 'In stores'), h('div.row', actions()))],
       loaded(stores, names => !query.store
         ? allHosts().length === 0 && card({}, empty('No dead-letter stores', ['Give a durable the key ', h('code', 'dead_letter'), ' in the ', h('a', {href: href('realm')}, 'realm editor'), '.']))
         : [form(names), cannotSee(query.store) ? banner('info', 'You may not see these dead letters', h('p', cannotSee(query.store))) : loaded(letters, list)]),
+      allHosts().length > 0 && storeFirst && queues(),
     ],
   };
 }

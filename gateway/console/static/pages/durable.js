@@ -7,6 +7,7 @@ import {go, href} from '../lib/route.js';
 import {cannotAdminister} from '../lib/state.js';
 import {hostOf, isBuffer, isInner} from '../lib/vhosts.js';
 import {partOfHost} from '../parts/amqp.js';
+import {durableBadges, keyed, oldestDue} from '../parts/backlog.js';
 import {action, ask, done} from '../parts/dialog.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
@@ -27,6 +28,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     samples.addDurable(keyed(data) ? {...data, pending: 0} : data); // values of keys are not a backlog
     return data;
   }, 1000);
+  const judged = live(() => api.peek(route, {detail: true}), 3000); // a server that hangs delays this, but not the figures
   const here = location.hash;
   const queue = hostOf(storeName) && !isInner(storeName) && live(async () => {
     const there = await queuePageOf(storeName, name);
@@ -39,18 +41,14 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     view: () => [
       heading(name, {
         trail: [['Stores', href('stores')], [storeName, href('store', {name: storeName})]],
-        badges: durable.data && [badge('plain', `${durable.data.type} durable`), durable.data.paused && badge('warning', 'Paused')],
+        badges: durable.data && [badge('plain', `${durable.data.type} durable`), durableBadges({...durable.data, state: judged.data?.state})],
         actions: durable.data && store.data && !queue?.loading && actions(route, store.data, durable.data),
       }),
       loaded(durable, d => [
         partOfHost(storeName),
-        d.stuck_keys && stuck(d, store.data),
-        tiles(
-          ['Pending', format.number(d.pending), [format.bytes(d.bytes ?? 0), d.delayed && `${format.number(d.delayed)} delayed`,
-            d.leaving && `${format.number(d.leaving)} leaving`].filter(Boolean).join(', ')],
-          ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
-          ['Acknowledged', format.number(d.acked), `of ${format.number(d.matched)} so far`],
-          lettersTile(d)),
+        diagnosis(judged.data),
+        d.stuck_keys && judged.data?.state !== 'suspended' && stuck(d, store.data),
+        keyed(d) ? keyTiles(d) : backlogTiles(d, judged.data),
         h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
         h('div.columns', rules(d), properties(d, store.data)),
         subscribers(d, store.data, pages),
@@ -58,6 +56,31 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     ],
   };
 }
+
+const DIAGNOSES = {
+  'paused': ['An operator has paused this durable', 'It delivers nothing until you press "Resume".'],
+  'no-subscriber': ['This durable has no subscriber', 'Its messages wait until a program subscribes.'],
+  'stuck': ['This durable is stuck', 'Its subscribers hang, fail on a message, or are far behind. Open its oldest message, and see below who holds messages.'],
+};
+
+// Says why messages wait. The frame of the page reports a suspension.
+function diagnosis(judged) {
+  const [title, text] = DIAGNOSES[judged?.state] ?? [];
+  return title && banner('warning', title, h('p', text));
+}
+
+const keyTiles = d => tiles(
+  ['Keys', format.number(d.pending), format.bytes(d.bytes ?? 0)],
+  ['Values written', format.number(d.matched), 'so far'],
+  ['Subscribers', format.number(d.subscribers), 'follow the changes']);
+
+const backlogTiles = (d, judged) => tiles(
+  ['Pending', format.number(d.pending), [format.bytes(d.bytes ?? 0), d.delayed && `${format.number(d.delayed)} delayed`,
+    d.leaving && `${format.number(d.leaving)} leaving`].filter(Boolean).join(', ')],
+  ['Oldest message', judged ? oldestDue(judged) : format.UNKNOWN, 'has been due that long'],
+  ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
+  ['Acknowledged', format.number(d.acked), `of ${format.number(d.matched)} so far`],
+  lettersTile(d));
 
 // The durable of a queue has no page of its own. One that has lost its queue keeps this page.
 async function queuePageOf(store, durable) {
@@ -102,8 +125,6 @@ function rules(d) {
     ['Matcher', d.matcher ? h('code', d.matcher) : 'every message', d.matcher && 'long'])));
 }
 
-const keyed = d => ['map', 'last-value'].includes(d.type);
-
 function stuck({name, stuck_keys: {count, full, key, first_id: id, waiting, for_s: seconds = 0}}, store) {
   return banner('warning', count > 0 ? `${format.count(count, 'key is', 'keys are')} stuck` : 'Too many keys are unfinished',
     count > 0 && h('p', `${key ? `The key ${key}` : 'A key'} has waited ${format.duration(seconds)} for the acknowledgement of `,
@@ -119,7 +140,7 @@ function properties(d, store) {
     ['Rules of its own', Object.keys(d.own_rules ?? {}).join(', ')],
     ...(d.levels ?? []).map((n, level) => [`Pending at priority ${level}`, n > 0 && format.number(n)]).reverse(),
     ['Leaving', d.leaving > 0 && `${format.number(d.leaving)} expired or discarded, waiting for the dead-letter store`],
-    ['Oldest pending id', d.pending > 0 && messageLink(format.messageID(d.first_id), store, d.name, d.first_id)],
+    [keyed(d) ? 'Id of the oldest value' : 'Oldest pending id', d.pending > 0 && messageLink(format.messageID(d.first_id), store, d.name, d.first_id)],
     ['Expires in', d.expires > 0 && format.duration(d.expires / 1e9)],
     ['Dropped otherwise', Object.entries(d.dropped ?? {}).filter(([reason]) => !letterReasons(d).includes(reason))
       .map(([reason, n]) => `${format.number(n)} ${reason}`).join(', ')])));
@@ -156,8 +177,10 @@ function actions(route, store, durable) {
   }
   return [
     browseButton(store, durable.name),
-    durable.paused ? action('Resume', resume, {denied, looks: 'primary'}) : action('Pause', () => pause(route, durable), {denied}),
-    action('Rewind', () => rewind(route, durable), {denied}),
+    !keyed(durable) && [
+      durable.paused ? action('Resume', resume, {denied, looks: 'primary'}) : action('Pause', () => pause(route, durable), {denied}),
+      action('Rewind', () => rewind(route, durable), {denied}),
+    ],
     purgeButton(store, durable.name),
     action('Delete', () => remove(route, durable), {denied, looks: 'danger', impossible: !durable.dynamic && 'The realm definition lists this durable. Remove it in the realm editor.'}),
   ];
@@ -177,14 +200,16 @@ function pause(route, {name}) {
 
 function rewind(route, {name}) {
   let from = 'earliest';
+  let typed = '';
   const options = [['earliest', 'The earliest retained message'], ['id', 'A message id'], ['time', 'A time']];
   ask({
     title: `Rewind the durable ${name}?`,
     body: () => [
       h('p', 'The durable delivers messages again that its store has retained. Subscribers then process them a second time.'),
-      field('Begin at', {name: 'from', options, onchange: event => from = event.target.value}),
+      field('Begin at', {name: 'from', options, onchange: event => [from, typed] = [event.target.value, '']}),
       from === 'id' && field('Message id', {name: 'id', required: true, pattern: String.raw`\s*(\d+:)?\d+\s*`, hint: 'As the page Messages shows it, such as 1500 or 2:1500.'}),
-      from === 'time' && field('Time', {name: 'time', type: 'datetime-local', step: 1, required: true, hint: 'In the time zone of this browser.'}),
+      from === 'time' && field('Time', {name: 'time', type: 'datetime-local', step: 1, required: true, oninput: event => typed = event.target.value,
+        hint: typed ? `That is ${format.zoned(typed)}.` : 'In the time zone of this browser.'}),
     ],
     confirm: 'Rewind', danger: true,
     async run({id = '1', time}, call) {

@@ -22,6 +22,8 @@ export function login() {
   return h('main.login', h('div.brand', brand()), connection(),
     h('div.card', h('form.padded.stack', {onsubmit: submit, created},
       h('div.stack.tight', h('h1', 'Log in'), h('p.muted', 'This realm has permissions. Use the same credentials as for the command line.')),
+      session.data.ended && banner('info', 'Your session has ended',
+        h('p', 'A session ends when its server restarts, when its password changes, or when it expires.')),
       offered.length > 1 && h('div', choices('Log in with', offered.map(name => [name, METHODS[name]]), method, name => chosen = name)),
       method === 'password' && [
         field('User', {name: 'user', required: true, autocomplete: 'username'}),

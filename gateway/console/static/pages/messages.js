@@ -5,15 +5,17 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {remember} from '../lib/route.js';
 import {cannotAdminister, cannotAdministerAll, cannotBrowse, cannotPublish, mayRead, session} from '../lib/state.js';
+import {parseStart} from '../lib/start.js';
 import {hostOf, isInner} from '../lib/vhosts.js';
 import {publishToExchange} from '../parts/amqp-publish.js';
 import {Cursor} from '../parts/cursor.js';
+import {deleteMessage} from '../parts/delete-message.js';
 import {action, ask} from '../parts/dialog.js';
-import {BRIEF, WHOLE, details, excerpt} from '../parts/message.js';
+import {BRIEF, WHOLE, deliveries, details, excerpt} from '../parts/message.js';
 import {loaded, problem} from '../parts/problem.js';
 import {publish} from '../parts/publish.js';
 import {table} from '../parts/table.js';
-import {badge, banner, card, choices, empty, field, heading, nameField} from '../parts/widgets.js';
+import {banner, card, choices, empty, field, heading, nameField} from '../parts/widgets.js';
 
 const LIMIT = 25;
 
@@ -29,7 +31,7 @@ export function messagesPage({parameters, live}) {
   // The search that the list shows. The form may differ until the user submits it.
   let query = {endpoint: endpoints()[0], durable: '', text: '', matcher: '', from: '', order: 'newest', ...parameters};
   const cursor = new Cursor(() => found.refresh());
-  const found = live(async () => !query.endpoint || cannotBrowse(query.endpoint) ? undefined : browse(query, cursor.from));
+  const found = live(async (_, wanted) => !query.endpoint || cannotBrowse(query.endpoint) ? undefined : browse(query, cursor.from, wanted));
   const store = live(async () => query.endpoint && storeOf(query.endpoint));
 
   function search(changes) {
@@ -43,29 +45,30 @@ export function messagesPage({parameters, live}) {
   function form() {
     const submit = event => {
       event.preventDefault();
-      search(Object.fromEntries(new FormData(event.currentTarget.form ?? event.currentTarget)));
+      const values = Object.fromEntries(new FormData(event.currentTarget.form ?? event.currentTarget));
+      if (values.durable !== query.durable) values.durable = values.durable.trim(); // a name from a link stays as it is
+      search(values);
     };
     return h('form.padded.filters', {role: 'search', onsubmit: submit},
       nameField('Endpoint', endpoints(), {name: 'endpoint', short: true, value: query.endpoint, onchange: submit}),
       field('Durable', {name: 'durable', short: true, value: query.durable, placeholder: 'any'}),
       field('Text', {name: 'text', value: query.text, placeholder: 'in body, key, fields or headers'}),
       field('Matcher', {name: 'matcher', value: query.matcher, code: true, placeholder: '{"origin":"LAS"}'}),
-      field('From', {name: 'from', short: true, value: query.from, placeholder: 'id, or 10m ago'}),
+      field('From', {name: 'from', value: query.from, placeholder: 'id, time, 10m ago'}),
       h('button.button.primary', 'Search'));
   }
 
-  function list({messages, next, lineage}) {
+  function list({messages, next, lineage, start}) {
     const {endpoint, durable} = query;
     const summary = messages.length > 0 && `${format.count(messages.length, 'message')}, as of ${format.clock(found.time)}`;
     const orders = choices('Order', [['newest', 'Newest first'], ['oldest', 'Oldest first']], query.order, order => search({order}));
-    const deleteButton = m => action('Delete', () => remove(m, durable, lineage), {
+    const deleteButton = m => action('Delete', () => deleteMessage(m, durable, lineage), {
       looks: 'small danger', about: `message ${format.messageID(m.id)}`,
       denied: store.data ? cannotAdminister(store.data.cluster) : !mayRead() && cannotAdministerAll(),
-      impossible: !durable && 'A message is deleted from one durable. Enter its name in the field "Durable", and search again.',
     });
     return h('section.card',
-      h('header', orders, action('Refresh', () => found.refresh(), {looks: 'small'})),
-      table({label: 'Messages', rows: messages, key: m => m.id, columns: columns(endpoint, durable, messages, deleteButton), empty: nothing(query, next)}),
+      h('header', orders, h('span.muted.wraps', understood(start)), action('Refresh', () => found.refresh(), {looks: 'small'})),
+      table({label: 'Messages', rows: messages, key: m => m.id, columns: columns(endpoint, durable, messages, deleteButton), empty: nothing(query)}),
       cursor.footer(summary, next));
   }
 
@@ -88,20 +91,33 @@ export function messagesPage({parameters, live}) {
   };
 }
 
+// One call of the server reads only a part of a large store, so this continues until it finds a message, or the end.
 // next is the id at which the page begins, unless it is the first one. "From" names the oldest message in both orders.
-function browse({endpoint, durable, text, matcher, from, order}, next) {
+async function browse({endpoint, durable, text, matcher, from, order}, next, wanted) {
   const newest = order !== 'oldest';
-  const id = (newest ? null : next) ?? format.parseMessageID(from);
-  const start = id ? {from_id: id} : {from_time: from.replace(/\s*ago\s*$/, '').trim()};
-  return api.get(api.path`/endpoints/${endpoint}/messages`, {durable, text, matcher: matcher.trim(), ...start, ...newest && {newest_first: true, until_id: next}, limit: LIMIT, ...BRIEF});
+  const start = parseStart(from);
+  const first = {from_id: start.id && format.parseMessageID(start.id), from_time: start.time?.toISOString() ?? start.age};
+  for (;;) {
+    const range = newest ? {...first, newest_first: true, until_id: next} : next ? {from_id: next} : first;
+    const page = await api.get(api.path`/endpoints/${endpoint}/messages`, {durable, text, matcher: matcher.trim(), ...range, limit: LIMIT, ...BRIEF});
+    const ended = !page.next || page.next === next;
+    if (page.messages.length > 0 || ended || !wanted()) return {...page, start};
+    next = page.next;
+  }
+}
+
+// Says how the console has read the field "From".
+function understood({id, time, age}) {
+  if (id) return `From the id ${id}`;
+  if (time) return `From ${format.zoned(time)}`;
+  return age && `From ${age} ago`;
 }
 
 async function storeOf(endpoint) {
   return mayRead() ? (await api.peek('/stores', {endpoint})).stores[0] : undefined;
 }
 
-function nothing({text, matcher, from}, next) {
-  if (next) return empty('No messages found so far', 'The search has not reached the end of the store. "Next" continues it.');
+function nothing({text, matcher, from}) {
   return empty(text || matcher || from ? 'No messages found' : 'No messages', 'This page shows the messages that a durable has not acknowledged, and those that the store retains.');
 }
 
@@ -109,31 +125,13 @@ const columns = (endpoint, durable, messages, deleteButton) => [
   {title: 'Message', kind: 'nowrap', cell: m => [
     action(`Message ${format.messageID(m.id)}`, () => show(endpoint, durable, m), {looks: 'link'}),
     h('small', format.dateTime(m.stamp)),
-    m.count > 0 && badge(m.count > 1 ? 'warning' : 'plain', format.count(m.count, 'delivery', 'deliveries')),
+    deliveries(m),
   ]},
-  {title: 'Content', kind: 'text most bare', cell: excerpt},
   messages.some(m => m.key) && {title: 'Key', cell: m => m.key && h('span.excerpt.key', m.key)},
+  {title: 'Content', kind: 'text most bare', cell: excerpt},
   messages.some(m => m.body_bytes) && {title: 'Body', kind: 'number', cell: m => m.body_bytes > 0 && format.bytes(m.body_bytes)},
   {title: 'Actions', kind: 'actions', cell: m => h('div.row', deleteButton(m))},
 ];
-
-// With the lineage of the page, the server refuses if the id has come to name another message.
-function remove(message, durable, lineage) {
-  const name = `message ${format.messageID(message.id)}`;
-  ask({
-    title: `Delete ${name} from ${durable}?`,
-    body: () => [
-      h('div.content', excerpt(message)),
-      h('p', `The durable ${durable} of ${message.store} does not deliver this message again. Other durables keep it. You cannot undo it.`),
-      h('p.muted', 'A subscriber that has already received the message may still process it. In a map or last-value durable, this deletes the key.'),
-    ],
-    confirm: 'Delete', danger: true,
-    async run(_, call) {
-      const {messages} = await api.post(api.path`/stores/${message.store}/durables/${durable}/messages/purge`, {ids: [message.id], lineage}, call);
-      return messages > 0 ? `Deleted ${name} from ${durable}.` : `The durable ${durable} no longer had ${name}.`;
-    },
-  });
-}
 
 async function show(endpoint, durable, message) {
   let error;

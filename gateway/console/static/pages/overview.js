@@ -5,12 +5,12 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {QueueRates} from '../lib/queue-flow.js';
 import {href} from '../lib/route.js';
-import {session, status, unreachable} from '../lib/state.js';
+import {isSuspended, session, status, suspendedClusters, unreachable} from '../lib/state.js';
 import {INNER_PREFIX, allHosts, hostNamed, hostOf, isInner, plainName} from '../lib/vhosts.js';
 import {noticeText, queueColumns} from '../parts/amqp.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
-import {clusterBadges, leaderOf, linkBadge, serviceState, serviceTone, standbyBadge, standbyLag} from '../parts/states.js';
+import {clusterBadges, leaderOf, linkBadge, serviceState, serviceTone, standbyBadge, standbyLag, suspendedTitle} from '../parts/states.js';
 import {Pages, table} from '../parts/table.js';
 import {badge, banner, card, empty, heading, meter, tiles} from '../parts/widgets.js';
 
@@ -21,7 +21,7 @@ const LASTING = 3; // answers in a row
 export function overviewPage({live}) {
   const health = live(askHealth, 2000);
   const amqp = (route, parameters) => live(async () => allHosts().length > 0 ? api.peek(route, parameters) : undefined, 3000);
-  const ofQueues = amqp('/amqp/notices', {kinds: 'stuck,no-consumer,letters-wait,dead-letters', limit: MOST_PROBLEMS});
+  const ofQueues = amqp('/amqp/notices', {kinds: 'stuck,paused,no-consumer,letters-wait,dead-letters', limit: MOST_PROBLEMS});
   const [queues, rates] = [amqp('/amqp/queues', {sort: '-ready', detail: true, limit: MOST_QUEUES}), new QueueRates()];
   const innerStores = amqp('/stores', {search: INNER_PREFIX});
   const samples = watch(live);
@@ -61,7 +61,7 @@ function verdict(realm, health, ofQueues) {
   if (!health.data || !ofQueues.time && !ofQueues.error) return banner('info', 'Checking the health…', h('p', 'The console asks all servers.'));
   const problems = health.data.attention.map(text => text.replace(/^(server|cluster) /, word => word[0].toUpperCase() + word.slice(1)));
   const stopped = realm.clusters.filter(cluster => !leaderOf(cluster)).map(cluster => cluster.name);
-  const judged = !ofQueues.error && ofQueues.data?.warnings.length === 0 ? ofQueues.data : null;
+  const judged = !ofQueues.error && ofQueues.data?.warnings.length === 0 ? withoutSuspended(ofQueues.data) : null;
   const ofDurables = noticeItems(judged ? withoutQueues(health.data) : health.data);
   const waiting = [...ofDurables, ...judged ? queueItems(judged) : []];
   const urgent = ofDurables.length > 0 || judged?.notices.some(notice => notice.kind !== 'dead-letters'); // parking is what such a queue is for
@@ -72,9 +72,20 @@ function verdict(realm, health, ofQueues) {
       h('p', {class: waiting.length > 0 && 'muted'}, `Servers up: ${up} of ${realm.servers.length}. Each cluster has a leader, and all its services run.`),
       realm.read_only && h('p', format.sentence(realm.read_only.why)));
   }
-  return banner(stopped.length > 0 ? 'bad' : 'warning', stopped.length > 0 ? `No leader in ${format.names(stopped)}` : 'The realm needs attention',
+  return banner(stopped.length > 0 ? 'bad' : 'warning', troubleTitle(stopped),
     h('ul', problems.slice(0, MOST_PROBLEMS).map(text => h('li', linked(format.sentence(text)))),
       problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
+}
+
+function troubleTitle(stopped) {
+  if (stopped.length > 0) return `No leader in ${format.names(stopped)}`;
+  return suspendedClusters().length > 0 ? suspendedTitle(suspendedClusters()) : 'The realm needs attention';
+}
+
+// The gateways do not know of a suspension, and would blame the consumers.
+function withoutSuspended({notices, total}) {
+  const left = notices.filter(notice => !isSuspended(hostNamed(notice.vhost)?.cluster));
+  return {notices: left, total: left.length < notices.length ? left.length : total};
 }
 
 // Links a problem to its link, store or durable. The text escapes or quotes unusual names, so these lead to the list.
@@ -111,6 +122,12 @@ function longestQueues(list, rates) {
     table({label: 'Longest queues', rows: queues, key: q => q.name, columns: queueColumns(vhost, rates.after(list)).map(column => ({...column, sort: null}))}));
 }
 
+const WAITS = {
+  'no-subscriber': messages => ` has ${messages} and no subscriber.`,
+  'paused': messages => ` is paused with ${messages}.`,
+  'stuck': messages => ` is stuck with ${messages}.`,
+};
+
 function noticeItems({notices, more}) {
   const hidden = Math.max(notices.length - MOST_PROBLEMS, 0) + more;
   const items = notices.slice(0, MOST_PROBLEMS).map(({kind, store, durable, messages, age}) => {
@@ -118,7 +135,7 @@ function noticeItems({notices, more}) {
     return h('li', h('p', kind === 'dead-letters'
       ? ['The store ', h('b', store), ' holds ', h('a', {href: href('dead-letters', {store})}, format.count(messages, 'dead letter')), `. The newest arrived ${time} ago.`]
       : ['The durable ', h('a', {href: href('durable', {store, name: durable})}, plainName(store, durable)), ' of ', h('b', store),
-        ` has ${format.count(messages, 'due message')} and no subscriber.`, age > 0 && ` The oldest has waited ${time}.`]));
+        WAITS[kind](format.count(messages, 'due message')), age > 0 && ` The oldest has waited ${time}.`]));
   });
   return hidden > 0 ? [...items, h('li', h('p', `And ${format.number(hidden)} more. See `, h('a', {href: href('durables')}, 'all durables'), '.'))] : items;
 }

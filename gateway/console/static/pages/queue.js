@@ -5,7 +5,7 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {trend} from '../lib/queue-flow.js';
 import {href} from '../lib/route.js';
-import {cannotAdminister, cannotBrowse} from '../lib/state.js';
+import {cannotAdminister, cannotBrowse, isSuspended} from '../lib/state.js';
 import {publishButton} from '../parts/amqp-publish.js';
 import {CONSUMER, bindingsCard, client, count, features, inHost, limit, number, oldest, pairs, place, queueBadges, settings} from '../parts/amqp.js';
 import {action, done} from '../parts/dialog.js';
@@ -39,7 +39,7 @@ export const queuePage = inHost(({parameters, live}, host) => {
     const rate = n => format.approximate(n && Math.round(n * 100) / 100);
     return [
       warnings(q.warnings),
-      diagnosis(q, rates, consumers.rows.data),
+      !isSuspended(host.cluster) && diagnosis(q, rates, consumers.rows.data),
       tiles(
         ['Ready', count(q.ready), durable && `${format.bytes(durable.bytes ?? 0)} in the queue`],
         ['Unacknowledged', count(q.unacked), format.count(q.consumers, 'consumer')],
@@ -60,7 +60,7 @@ export const queuePage = inHost(({parameters, live}, host) => {
     view: () => [
       heading(name, {
         trail: [['Queues', href('queues', {vhost: host.name})]], about: `Queue in the virtual host ${host.name}`,
-        badges: queue.data && queueBadges(queue.data), actions: queue.data && actions(host, queue.data),
+        badges: queue.data && queueBadges(queue.data, host.name), actions: queue.data && actions(host, queue.data),
       }),
       loaded(queue, content),
     ],
@@ -81,7 +81,7 @@ function follow(live, host, queue) {
   return {storedAs: queue.stored_as, samples, durable, stop: () => [samples, durable].forEach(one => one.stop())};
 }
 
-// Says why messages wait.
+// Says why messages wait in a cluster that runs.
 function diagnosis(q, {seconds, arrived, acknowledged, growth}, list) {
   const say = (tone, title, ...texts) => banner(tone, title, h('p', texts.filter(Boolean).join(' ')));
   const notice = q.detail?.notice;

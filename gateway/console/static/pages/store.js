@@ -6,6 +6,7 @@ import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
 import {hostOf, isInner, plainName} from '../lib/vhosts.js';
 import {partOfHost} from '../parts/amqp.js';
+import {durableBadges, oldestDue, pendingCell} from '../parts/backlog.js';
 import {loaded} from '../parts/problem.js';
 import {charts, watch} from '../parts/realm-charts.js';
 import {browseButton, publishButton, purgeButton} from '../parts/store-actions.js';
@@ -15,7 +16,7 @@ import {badge, banner, card, empty, heading, tiles} from '../parts/widgets.js';
 export function storePage({parameters, live}) {
   const {name = ''} = parameters;
   const store = live(() => api.peek(api.path`/stores/${name}`), 2000);
-  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25, more: {inner: isInner(name)}});
+  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25, more: {inner: isInner(name), detail: true}});
   const samples = watch(live, {store: name});
 
   function durablesCard(data) {
@@ -61,11 +62,12 @@ function figures(store, oldest) {
 
 const COLUMNS = [
   {title: 'Durable', sort: 'name', cell: d => [
-    h('a', {href: href('durable', {store: d.store, name: d.name})}, plainName(d.store, d.name)), ' ', d.paused && badge('warning', 'Paused'),
+    h('div.row', h('a', {href: href('durable', {store: d.store, name: d.name})}, plainName(d.store, d.name)), durableBadges(d)),
     d.matcher && plainName(d.store, d.name) === d.name && h('small', h('span.excerpt', d.matcher)),
   ]},
   {title: 'Type', cell: d => [d.type, d.dynamic && h('span.muted', ', dynamic')]},
-  {title: 'Pending', kind: 'number', sort: '-pending', cell: d => [format.number(d.pending), d.delayed > 0 && h('small', `${format.number(d.delayed)} delayed`)]},
+  {title: 'Oldest due', kind: 'number', cell: oldestDue},
+  {title: 'Pending', kind: 'number', sort: '-pending', cell: pendingCell},
   {title: 'Unacked', kind: 'number', sort: '-unacked', cell: d => format.number(d.unacked)},
   {title: 'Subscribers', kind: 'number', sort: '-subscribers', cell: d => format.number(d.subscribers)},
   {title: 'Acknowledged', kind: 'number', cell: d => format.number(d.acked)},

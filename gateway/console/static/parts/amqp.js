@@ -3,9 +3,11 @@
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
+import {isSuspended} from '../lib/state.js';
 import {allHosts, hostNamed, hostOf} from '../lib/vhosts.js';
 import {loaded} from './problem.js';
 import {argumentBadges} from './queue-arguments.js';
+import {backlogBadges} from './states.js';
 import {badge, banner, card, heading} from './widgets.js';
 
 export const count = n => n === undefined ? 'unknown' : format.number(n);
@@ -48,11 +50,8 @@ export const ARGUMENTS = {title: 'Arguments', kind: 'text', cell: row => setting
 
 export const CONSUMER = {title: 'Consumer', cell: k => [k.tag, h('small', flags(!k.active && 'waits for its turn', k.exclusive && 'exclusive', k.no_ack && 'no-ack'))]};
 
-const TROUBLES = {'stuck': 'Stuck', 'no-consumer': 'No consumer'};
-
-export const queueBadges = q => [
-  q.paused && badge('warning', 'Paused'),
-  TROUBLES[q.detail?.notice] && badge('warning', TROUBLES[q.detail.notice]),
+export const queueBadges = (q, vhost) => [
+  backlogBadges(isSuspended(hostNamed(vhost)?.cluster) ? 'suspended' : q.detail?.notice, q.paused),
   q.detail?.notice === 'dead-letters' && badge('info', 'Has dead letters'),
   (q.letters_waiting > 0 || q.letters_incoming > 0) && badge('warning', 'Dead letters wait'),
 ];
@@ -62,7 +61,7 @@ export const oldest = q => q.detail?.oldest_age ? age(q.detail.oldest_age) : q.r
 /** rates come from QueueRates. */
 export const queueColumns = (vhost, rates) => [
   {title: 'Queue', kind: 'half', sort: 'name', cell: q => [
-    h('div.row', queueLink(q.name, vhost), queueBadges(q), h('small', features(q))),
+    h('div.row', queueLink(q.name, vhost), queueBadges(q, vhost), h('small', features(q))),
     argumentBadges(q),
   ]},
   number('Ready', q => count(q.ready), '-ready'),
@@ -88,6 +87,7 @@ export function bindingsCard(list, empty, actions) {
 
 const NOTICES = {
   'stuck': n => `is stuck with ${format.count(n, 'message')}.`,
+  'paused': n => `is paused with ${format.count(n, 'message')}.`,
   'no-consumer': n => `has ${format.count(n, 'message')} and no consumer.`,
   'dead-letters': n => `holds ${format.count(n, 'dead letter')}.`,
   'letters-wait': n => ['cannot pass ', h('a', {href: href('dead-letters')}, format.count(n, 'dead letter')), ' on.'],

@@ -4,7 +4,7 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {indented, members} from '../lib/json.js';
 import {envelope, labels} from './envelope.js';
-import {facts} from './widgets.js';
+import {badge, facts} from './widgets.js';
 
 /** The parameters with which a list and a single message are read. As text, the fields keep their large integers. */
 export const BRIEF = {fields: 'text', max_body: 256};
@@ -28,6 +28,11 @@ export function excerpt(message) {
     !body && fields.length === 0 && h('span.muted', message.truncated ? 'too large for this list' : 'empty'));
 }
 
+const POSSIBLE = 'After a change of leader, the count includes a delivery that may not have happened.';
+
+/** A new leader does not know what the old one has delivered, so a count is only an upper bound. */
+export const deliveries = ({count}) => count > 0 && h('span', {title: POSSIBLE}, badge('plain', `up to ${format.count(count, 'delivery', 'deliveries')}`));
+
 /** Returns the details of a message. more are further facts. Call it once, not at each redraw: a body can be large. */
 export function details(message, ...more) {
   const headers = Object.entries(message.headers ?? {}).map(([name, value]) => `${name}: ${value}`).join('\n');
@@ -38,7 +43,8 @@ export function details(message, ...more) {
   return [
     deaths,
     facts(...more, ['Stored', message.stamp && format.dateTime(message.stamp)], ['Body', message.body_bytes > 0 && format.bytes(message.body_bytes)], ['Key', message.key],
-      ['Time to live', message.ttl], ['Deliver at', message.deliver_at && format.dateTime(message.deliver_at)], ['Deliveries', message.count || null]),
+      ['Time to live', message.ttl], ['Deliver at', message.deliver_at && format.dateTime(message.deliver_at)],
+      ['Deliveries', message.count > 0 && `up to ${format.number(message.count)}`]),
     block('Fields', hasFields(message) && indented(message.fields)),
     block(message.body_base64 ? 'Body, in hexadecimal' : 'Body', body),
     cut && h('p.muted', 'This is only the beginning of the body. ', h('code', 'perdure browse'), ' prints all of it.'),

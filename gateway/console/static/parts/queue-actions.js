@@ -1,5 +1,5 @@
 // The dialogs that change a queue or its messages. Each counts at the moment when it opens.
-// host is a virtual host of lib/vhosts.js, and queue a row of GET /amqp/queues.
+// host is a virtual host of lib/vhosts.js, and queue a row of GET /amqp/queues. after is called when chosen messages have left their queue.
 
 import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
@@ -94,32 +94,36 @@ export async function deleteQueue(host, name) {
 }
 
 /** With the lineage of their page, the server refuses if the ids have come to name other messages. */
-export function deleteMessages(host, queue, {ids, lineage}) {
+export function deleteMessages(host, queue, {ids, lineage}, after) {
   ask({
     title: `Delete ${format.count(ids.length, 'message')} from ${queue.name}?`,
     body: () => h('p', 'Other queues keep their copies. A consumer that has already received a message may still process it. You cannot undo it.'),
     confirm: 'Delete', danger: true,
-    run: async (_, call) => `Deleted ${format.count((await api.post(durableRoute(host, queue) + '/messages/purge', {ids, lineage}, call)).messages, 'message')} from ${queue.name}.`,
+    async run(_, call) {
+      const {messages} = await api.post(durableRoute(host, queue) + '/messages/purge', {ids, lineage}, call);
+      after?.();
+      return `Deleted ${format.count(messages, 'message')} from ${queue.name}.`;
+    },
   });
 }
 
 /** Asks for a queue, and then moves messages there. */
-export function move(host, name, selection) {
+export function move(host, name, selection, after) {
   ask({
     title: `Move messages from ${name}`,
     body: () => field('To the queue', {name: 'to', required: true, hint: 'The next step counts the messages, and asks before it moves them.'}),
     confirm: 'Continue',
-    run: ({to}) => planned({vhost: host.name, queue: name, ...selection, to}),
+    run: ({to}) => planned({vhost: host.name, queue: name, ...selection, to}, after),
   });
 }
 
 /** Moves each message back to the queue in which it died. */
-export function retry(host, name, selection) {
-  return askAfter(`Retry messages of ${name}`, 'Counting the messages…', planned({vhost: host.name, queue: name, ...selection}));
+export function retry(host, name, selection, after) {
+  return askAfter(`Retry messages of ${name}`, 'Counting the messages…', planned({vhost: host.name, queue: name, ...selection}, after));
 }
 
 // Returns the dialog that confirms a move. The move takes no message that arrives while the user thinks.
-async function planned(request) {
+async function planned(request, after) {
   const plan = await api.post('/amqp/move', {...request, dry_run: true});
   const verb = request.to ? 'Move' : 'Retry';
   if (plan.messages === 0) return {title: `There is nothing to ${verb.toLowerCase()}`, body: () => remarks(plan) || h('p', 'No message fits. Another operator may have handled them.')};
@@ -135,6 +139,7 @@ async function planned(request) {
       const progress = ({messages = 0}) => report({messages, total_messages: Math.max(plan.messages, messages)});
       progress({});
       const result = await api.post('/amqp/move', {...request, until_id: plan.until_id, lineage: plan.lineage}, {...call, progress});
+      after?.();
       const title = `Moved ${format.count(result.messages, 'message')}`;
       if (remarks(result)) return {title, body: () => [targets(result), remarks(result)]};
       return result.messages > 0 ? `${title} to ${format.names(result.targets.map(target => target.queue))}.` : `The queue ${request.queue} no longer had these messages.`;

@@ -88,7 +88,7 @@ export function lettersOfQueues(live) {
     table({
       label: 'Dead letters in queues', rows: data.notices, key: n => JSON.stringify([n.vhost, n.queue, n.kind, n.stored_as]), columns,
       empty: data.warnings.length > 0 ? empty('None seen', 'Some may exist.')
-        : empty('No dead letters are parked or waiting', 'The page of a queue says how many messages have died there, and where they go.'),
+        : empty('No queue has parked or waiting dead letters', 'The page of a queue says how many messages have died there, and where they go.'),
     }),
     pages.footer(data.total))]);
 }

@@ -8,15 +8,15 @@ import {cannotAdminister, cannotBrowse} from '../lib/state.js';
 import {queueLink} from './amqp.js';
 import {Cursor} from './cursor.js';
 import {action, ask} from './dialog.js';
-import {BRIEF, WHOLE, details, excerpt} from './message.js';
+import {BRIEF, WHOLE, deliveries, details, excerpt} from './message.js';
 import {loaded} from './problem.js';
 import {deleteMessages, move, retry} from './queue-actions.js';
 import {table} from './table.js';
-import {badge, card, choices, empty, field} from './widgets.js';
+import {card, choices, empty, field} from './widgets.js';
 
 const LIMIT = 10;
 
-export const SEARCH_HINT = 'an id, or text in body, properties or headers';
+export const SEARCH_HINT = 'message_id, or text in body, properties or headers';
 
 /**
  * Returns a page of messages as {rows, next}. Each row is {queue, lineage, message}. One call of the server reads only a part of a
@@ -36,6 +36,7 @@ export async function readPage(host, queue, {text, newest, from, limit}, more) {
 
 const nameOf = message => `message ${format.messageID(message.id)}`;
 const lastDeath = ({message}) => message.amqp?.deaths?.[0];
+const canReturn = row => lastDeath(row) && lastDeath(row).queue !== row.queue.name; // a retried message is already back
 const selectionOf = rows => ({ids: rows.map(row => row.message.id), lineage: rows[0].lineage});
 
 function buttons(host, row, small) {
@@ -44,7 +45,7 @@ function buttons(host, row, small) {
   return [
     !small && action('Delete', () => deleteMessages(host, row.queue, selection), options('danger')),
     action('Move', () => move(host, row.queue.name, selection), options()),
-    lastDeath(row) && action('Retry', () => retry(host, row.queue.name, selection), options(small ? '' : 'primary')),
+    canReturn(row) && action('Retry', () => retry(host, row.queue.name, selection), options(small ? '' : 'primary')),
   ];
 }
 
@@ -52,23 +53,24 @@ function buttons(host, row, small) {
 export async function showMessage(host, queue, id, known) {
   const {messages: [message], lineage} = await api.get('/amqp/messages', {vhost: host.name, queue: queue.name, from_id: id, ...WHOLE});
   const there = message?.id === id;
-  const content = there ? details(message, ['Queue', queue.name]) : [h('p', `This message has left the queue ${queue.name}.`), known && details(known)];
+  const content = there ? details(message, ['Queue', queue.name])
+    : [h('p', `This message ${known ? 'has left' : 'is not in'} the queue ${queue.name}.`), known && details(known)];
   ask({title: `Message ${format.messageID(id)}`, wide: true, body: () => content, buttons: there && buttons(host, {queue, lineage, message})});
 }
 
-/** With chosen, a Set of ids, the rows are of one queue, and the user can choose among them. */
+/** With chosen, a Map from ids to rows, the rows are of one queue, and the user can choose among them. */
 export function messageTable(host, rows, none, chosen) {
-  const box = m => h('input', {
-    type: 'checkbox', 'aria-label': `Choose ${nameOf(m)}`, created: element => element.checked = chosen.has(m.id),
-    onchange: event => event.target.checked ? chosen.add(m.id) : chosen.delete(m.id),
+  const box = row => h('input', {
+    type: 'checkbox', 'aria-label': `Choose ${nameOf(row.message)}`, created: element => element.checked = chosen.has(row.message.id),
+    onchange: event => event.target.checked ? chosen.set(row.message.id, row) : chosen.delete(row.message.id),
   });
   return table({
     label: 'Messages', rows, key: row => `${row.message.id} ${row.queue.name}`, empty: none,
     columns: [
-      {title: 'Message', kind: 'nowrap', cell: ({queue, message: m}) => [
-        h('div.check', chosen && box(m), action(`Message ${format.messageID(m.id)}`, () => showMessage(host, queue, m.id, m), {looks: 'link'})),
+      {title: 'Message', kind: 'nowrap', cell: (row, {queue, message: m} = row) => [
+        h('div.check', chosen && box(row), action(`Message ${format.messageID(m.id)}`, () => showMessage(host, queue, m.id, m), {looks: 'link'})),
         h('small', format.dateTime(m.stamp)),
-        m.count > 0 && badge(m.count > 1 ? 'warning' : 'plain', format.count(m.count, 'delivery', 'deliveries')),
+        deliveries(m),
       ]},
       !chosen && {title: 'Queue', kind: 'text', cell: row => queueLink(row.queue.name, host.name)},
       {title: 'Content', kind: 'text half bare', cell: row => excerpt(row.message)},
@@ -82,7 +84,7 @@ export function messageTable(host, rows, none, chosen) {
 export function queueMessages({parameters, live}, host, queue) {
   let {text = '', first = 'oldest'} = parameters;
   let early = []; // the rows of a search that has not ended
-  const chosen = new Set();
+  const chosen = new Map();
   const cursor = new Cursor(() => found.restart());
   const found = live(async (_, wanted) => {
     early = [];
@@ -98,7 +100,19 @@ export function queueMessages({parameters, live}, host, queue) {
     ({text = text, first = first} = changes);
     remember({text, first});
     cursor.reset();
+    chooseNone();
+  }
+
+  // The list is drawn anew, without its ticks.
+  function chooseNone() {
+    chosen.clear();
     found.restart();
+  }
+
+  // The server searches the content of messages. This finds one by the number that the list shows.
+  function byNumber() {
+    const id = format.parseMessageID(text);
+    return id > 0 && action(`Open message ${format.messageID(id)}`, async () => showMessage(host, await queue(), id));
   }
 
   function form() {
@@ -109,17 +123,21 @@ export function queueMessages({parameters, live}, host, queue) {
     return h('form.padded.filters', {role: 'search', onsubmit},
       field('Search this queue', {name: 'text', value: text, placeholder: SEARCH_HINT}),
       h('button.button.primary', 'Search'),
+      byNumber(),
       choices('Order', [['oldest', 'Oldest first'], ['newest', 'Newest first']], first, order => search({first: order})));
   }
 
   function actions(rows) {
-    const picked = rows.filter(row => chosen.has(row.message.id));
+    const picked = [...chosen.values()]; // on all pages
     const [which, selection] = picked.length > 0 ? [`${picked.length} chosen`, selectionOf(picked)] : [text ? 'found' : 'all', {text}];
+    const known = picked.length > 0 ? picked : rows;
     const options = {denied: cannotAdminister(host.cluster), looks: 'small'};
+    const after = () => chosen.size > 0 && chooseNone();
     return [
-      rows.some(lastDeath) && action(`Retry ${which}`, () => retry(host, rows[0].queue.name, selection), options),
-      rows.length > 0 && action(`Move ${which}`, () => move(host, rows[0].queue.name, selection), options),
-      picked.length > 0 && action(`Delete ${which}`, () => deleteMessages(host, rows[0].queue, selection), {...options, looks: 'small danger'}),
+      known.some(canReturn) && action(`Retry ${which}`, () => retry(host, known[0].queue.name, selection, after), options),
+      known.length > 0 && action(`Move ${which}`, () => move(host, known[0].queue.name, selection, after), options),
+      picked.length > 0 && action(`Delete ${which}`, () => deleteMessages(host, known[0].queue, selection, after), {...options, looks: 'small danger'}),
+      picked.length > 0 && action('Choose none', chooseNone, {looks: 'small'}),
       action('Refresh', () => found.refresh(), {looks: 'small'}),
     ];
   }

@@ -4,11 +4,12 @@ import * as api from '../lib/api.js';
 import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {href} from '../lib/route.js';
-import {session, status, unreachable} from '../lib/state.js';
+import {session, status, suspendedClusters, unreachable} from '../lib/state.js';
 import {setTheme, theme} from '../lib/theme.js';
 import {action} from './dialog.js';
 import {icon} from './icons.js';
 import {problem} from './problem.js';
+import {suspendedTitle} from './states.js';
 import {banner, choices} from './widgets.js';
 
 // Each entry is [page, name, icon, parameters].
@@ -37,7 +38,16 @@ export function shell(section, page) {
         h('button.button', {type: 'button', 'aria-expanded': String(menuOpen), 'aria-controls': 'menu', onclick: () => menuOpen = !menuOpen},
           icon(menuOpen ? 'close' : 'menu'), 'Menu')),
       h('div.menu', {id: 'menu', class: menuOpen && 'open'}, navigation(section), foot()))),
-    h('main', connection(), page));
+    h('main', connection(), suspension(section), page));
+}
+
+// A suspension explains why nothing moves, so it stands above every page with data.
+function suspension(section) {
+  const names = suspendedClusters();
+  if (names.length === 0 || !MENU.Data.some(([page]) => page === section)) return null;
+  return banner('warning', suspendedTitle(names),
+    h('p', 'Nothing is published, delivered or acknowledged there until an operator resumes it on the page ',
+      h('a', {href: href('clusters')}, 'Clusters'), '.'));
 }
 
 export const brand = () => [

@@ -1,4 +1,4 @@
-// Badges for the states of clusters, services, standby sites and links.
+// Badges for the states of clusters, services, durables, standby sites and links.
 
 import * as format from '../lib/format.js';
 import {badge} from './widgets.js';
@@ -25,6 +25,16 @@ export function clusterBadges(cluster) {
     cluster.resizing && badge('info', 'Resizing'),
   ];
 }
+
+export const suspendedTitle = names => names.length > 1 ? `The clusters ${format.names(names)} are suspended` : `The cluster ${names[0]} is suspended`;
+
+const BACKLOGS = {'suspended': 'Suspended', 'paused': 'Paused', 'stuck': 'Stuck', 'no-subscriber': 'No subscriber', 'no-consumer': 'No consumer'};
+
+/** The servers judge a durable or a queue. A pause outlasts a suspension, so it shows beside it. */
+export const backlogBadges = (state, paused) => [
+  BACKLOGS[state] && state !== 'paused' && badge('warning', BACKLOGS[state]),
+  paused && badge('warning', BACKLOGS.paused),
+];
 
 const STANDBYS = {
   protected: ['good', 'Protected'], async: ['info', 'Async'], waiting: ['bad', 'Waits for its standby site'], 'no leader': ['bad', 'No leader'],

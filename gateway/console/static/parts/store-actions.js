@@ -23,7 +23,8 @@ export function browseButton(store, durable) {
 /** Links a text to a message of a durable, with those behind it. It stays text if the user cannot browse the store. */
 export function messageLink(text, store, durable, id) {
   const {endpoint, denied} = store ? through(store, cannotBrowse) : {};
-  return endpoint && !denied ? h('a', {href: href('messages', {endpoint, durable, from: format.messageID(id), order: 'oldest'})}, text) : text;
+  const from = format.messageID(id).replace(/^(?=\d+:)/, 'id '); // 1:15 alone could be a time
+  return endpoint && !denied ? h('a', {href: href('messages', {endpoint, durable, from, order: 'oldest'})}, text) : text;
 }
 
 export function publishButton(store) {
