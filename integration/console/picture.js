@@ -19,7 +19,7 @@ try {
   await until('the realm', () => servers.cli('realm', 'apply', join(HERE, 'realm.yaml')));
   await servers.healthy();
   await servers.startTraffic('1', '-durables', '0', '-swing', '15s');
-  await servers.cli('durable', 'pause', 'orders', 'oslo'); // it has no subscriber
+  servers.background('oslo', 'sub', 'orders', '--durable', 'oslo', '--ack'); // the traffic has no subscriber for it
   await servers.cli('deadletter', 'purge', 'failed', '--yes');
   await pause(seconds * 400);
   await servers.cli('durable', 'pause', 'orders', 'billing'); // a backlog grows, and is worked off

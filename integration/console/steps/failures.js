@@ -25,6 +25,7 @@ export async function leaderIsKilled(user, servers) {
 
   await user.open('Overview');
   await user.see('The realm needs attention');
+  await user.see(`${(await servers.cluster('main')).leader} leads main`, user.page.locator('.banner'));
   await user.see('Down', user.row(leader, user.region('Servers')));
   await user.see(`${(await servers.cluster('main')).leader} · leader`, user.row('main', user.region('Clusters')));
   await loadIsVisible(user);

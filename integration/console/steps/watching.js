@@ -32,12 +32,12 @@ export async function overviewAndCharts(user, servers) {
   await servers.cli('durable', 'purge', 'returns', 'refunds', '--yes'); // the redriven letters
   await user.open('Overview');
   await user.see('The durable oslo of orders has');
-  await servers.cli('durable', 'pause', 'orders', 'oslo');
+  servers.background('oslo', 'sub', 'orders', '--durable', 'oslo', '--ack');
   await user.see('The realm is healthy');
   await until('the leader', async () => (await user.row('main', user.region('Clusters')).innerText()).includes(`${(await servers.cluster('main')).leader} · leader`));
   await loadIsVisible(user);
   await user.look('overview');
-  await servers.cli('durable', 'resume', 'orders', 'oslo');
+  await servers.kill('oslo');
 
   await user.open('Charts');
   await historyIsVisible(user);

@@ -49,7 +49,7 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
         diagnosis(judged.data),
         d.stuck_keys && judged.data?.state !== 'suspended' && stuck(d, store.data),
         keyed(d) ? keyTiles(d) : backlogTiles(d, judged.data),
-        h('div.columns.three', charts(samples, ['turnover', 'backlog'])),
+        h('div.columns.three', charts(samples, keyed(d) ? ['turnover'] : ['turnover', 'backlog'])),
         h('div.columns', rules(d), properties(d, store.data)),
         subscribers(d, store.data, pages),
       ]),

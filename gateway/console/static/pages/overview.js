@@ -74,12 +74,20 @@ function verdict(realm, health, ofQueues) {
   }
   return banner(stopped.length > 0 ? 'bad' : 'warning', troubleTitle(stopped),
     h('ul', problems.slice(0, MOST_PROBLEMS).map(text => h('li', linked(format.sentence(text)))),
-      problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting));
+      problems.length > MOST_PROBLEMS && h('li', `And ${problems.length - MOST_PROBLEMS} more. "perdure status --check" lists all.`), waiting),
+    leadersAfterLoss(realm));
 }
 
 function troubleTitle(stopped) {
   if (stopped.length > 0) return `No leader in ${format.names(stopped)}`;
   return suspendedClusters().length > 0 ? suspendedTitle(suspendedClusters()) : 'The realm needs attention';
+}
+
+// Names the leaders of the clusters that have lost a server.
+function leadersAfterLoss(realm) {
+  const down = realm.servers.filter(server => !server.up).map(server => server.name);
+  const led = realm.clusters.filter(cluster => leaderOf(cluster) && cluster.services.some(service => down.includes(service.server)));
+  return led.length > 0 && h('p', `Now ${format.names(led.map(cluster => `${cluster.leader} leads ${cluster.name}`))}.`);
 }
 
 // The gateways do not know of a suspension, and would blame the consumers.
