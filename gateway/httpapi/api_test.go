@@ -166,7 +166,7 @@ func testMessages(_ *testing.T, v visitor, _ *client.Client) {
 		Has("messages.#", "1", "messages.0.fields", `"{\"origin\":\"SFO\",\"rate\":1.0}"`)
 	v.Do("GET "+messages+"?text=tHIRD", nil).Has("messages.#", "1", "messages.0.id", `"3"`)
 	v.Do("GET "+messages+"?from_time=1h&durable=kitchen", nil).Has("messages.#", "3")
-	v.Do("GET "+messages+"?from_time=2200-01-01", nil).Has("messages", "[]")
+	v.Do("GET "+messages+"?from_time=2200-01-01T00:00:00Z", nil).Has("messages", "[]")
 	v.Ask("GET "+messages+"?matcher=origin", nil).Refused(400, "INVALID_MATCHER", "")
 	v.Ask("GET /endpoints/order/messages", nil).Refused(404, "NO_SUCH_ENDPOINT", "order")
 	v.Ask("POST "+messages, `{"messages": [{"body": "valid"}, {"origin": "LAS"}]}`).Refused(400, "INVALID_ARGUMENT", "entry 2")
