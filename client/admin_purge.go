@@ -15,7 +15,7 @@ const MaxPurged = 10_000
 // Selection names the messages that [Admin.PurgeMessages] deletes.
 type Selection struct {
 	IDs []message.ID // at least one
-	// Lineage is that of [Stored.Version]. After a restore, the ids may name other messages. The call then
+	// Lineage is that of [Stored.Version]. If the store was restored since, the call
 	// deletes nothing, and the error is ErrEpochChanged. 0 stands for the lineage that the store has now.
 	Lineage uint64
 	// DryRun only counts the messages.

@@ -345,7 +345,7 @@ func testForksOutliveAMove(t *testing.T) {
 	use("forked again")
 }
 
-// A restored store assigns revisions again.
+// A restored store gives no revision that the lost servers have given.
 func TestRevisionsFromBeforeARestore(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testRevisionsFromBeforeARestore)
@@ -368,15 +368,15 @@ func testRevisionsFromBeforeARestore(t *testing.T) {
 	seats = sure(f.c.Map(ctx, "seats", "seats"))(f)
 	stale := func() map[string]string { return map[string]string{"a": "saved", "b": "lost"} }
 	f.mirror(seats, stale(), client.AfterRevision(old.Revision)).reach(map[string]string{"a": "saved"})
-	if id := sure(seats.Put(ctx, "b", []byte("new")))(f); id != old.Revision {
-		t.Fatalf("the restored store continues with %v, not %v", id, old.Revision)
+	if id := sure(seats.Put(ctx, "b", []byte("new")))(f); id.Epoch() == old.Revision.Epoch() {
+		t.Fatalf("the restored store continues with %v, and the lost one had %v", id, old.Revision)
+	}
+	if _, err := seats.PutIf(ctx, "b", nil, old.Revision); !errors.Is(err, client.ErrConflict) {
+		t.Errorf("put with a bare revision: %v", err)
 	}
 	want := map[string]string{"a": "saved", "b": "new"}
 	f.mirror(seats, stale(), client.AfterRevision(old.Revision)).reach(want)
-	lower := f.mirror(seats, map[string]string{"a": "saved"}, client.AfterRevision(saved))
-	if lower.reach(want); lower.anew > 0 {
-		t.Error("a revision of the backup gets a snapshot")
-	}
+	f.mirror(seats, map[string]string{"a": "saved"}, client.AfterRevision(saved)).reach(want)
 
 	if _, err := seats.PutIfVersion(ctx, "b", nil, old); !errors.Is(err, client.ErrConflict) {
 		t.Errorf("put: %v", err)
@@ -397,6 +397,29 @@ func testRevisionsFromBeforeARestore(t *testing.T) {
 		t.Errorf("after %v comes %v, want %v: %v", own, d.Version(), next, err)
 	}
 	f.check(seats.DeleteIfVersion(ctx, "b", next))
+}
+
+// A program that numbers its batches continues in a restored store.
+func TestSessionOutlastsARestore(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		f := newForking(t, 1, "sync", "{name: m1, server: s1}")
+		batch := []*message.Message{{Body: []byte("one")}}
+		p := sure(f.c.Publisher(f.ctx, "seats", client.WithSession(client.Session{})))(f)
+		sure(p.PublishBatch(f.ctx, batch))(f)
+		session := p.Session()
+		f.check(p.Close(f.ctx))
+		file := f.save()
+
+		f = newForking(t, 1, "sync", "{name: m1, server: s1}")
+		f.load(file)
+		p = sure(f.c.Publisher(f.ctx, "seats", client.WithSession(session)))(f)
+		if got := p.Session(); got.ID != session.ID || got.Last != 1 {
+			t.Errorf("the session %+v continues as %+v", session, got)
+		}
+		sure(p.PublishBatch(f.ctx, batch))(f)
+		f.check(p.Close(f.ctx))
+	})
 }
 
 // The only survivor is a leader that was cut off. It has messages that it never confirmed, and the next leader

@@ -39,8 +39,7 @@ func (t *Tx) Delete(m *Map, keys ...string) *Tx {
 }
 
 // ExpectRevision makes the transaction fail with ErrConflict unless a key has this revision; 0 means
-// that there is no such key. The condition concerns the map before the transaction. After a restore,
-// the revision may belong to another value, and ExpectRevision cannot tell; ExpectVersion can.
+// that there is no such key. The condition concerns the map before the transaction.
 func (t *Tx) ExpectRevision(m *Map, key string, revision message.ID) *Tx {
 	if t.uses(m, key) {
 		t.expected = append(t.expected, m.condition(key, revision)...)

@@ -11,9 +11,8 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Version is a revision with the lineage of its store. A store that is restored from a backup assigns
-// revisions again, in another lineage. So keep a Version wherever you keep a revision for long: the calls
-// that take one refuse it after a restore, and those that take a bare revision cannot tell.
+// Version is a revision with the lineage of its store, which changes when the store is restored from a backup.
+// The calls that take a Version refuse one from before a restore.
 type Version struct {
 	Lineage  uint64 // 0 if the server runs a release that does not say
 	Revision message.ID

@@ -197,6 +197,10 @@ func (m *Machine) expire(d *durableState, work *budget) error {
 		if next = d.born(b) + ttl; next > m.now(s) || !work.mayExpire() {
 			break
 		}
+		if b.last() >= m.heldFrom(d) {
+			next = m.now(s) + alarmStep
+			break
+		}
 		over = b.last()
 		if work.expiry != nil {
 			over = work.expiry.reach(&s.index, d.open(), Range{id, over}, d.keySteps())

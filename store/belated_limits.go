@@ -67,7 +67,7 @@ func (d *durableState) fitting(values []renewal, each uint64) []renewal {
 	for _, c := range values {
 		after := held.plus(volume{1, each})
 		if c.old.present() {
-			after = after.minus(volume{1, d.store.index.weigh(c.old.id, 1)})
+			after = after.minus(volume{1, d.weigh(c.old.id, 1)})
 		}
 		if d.beyond(after) == (volume{}) {
 			held = after

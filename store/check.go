@@ -248,6 +248,7 @@ func (m *Machine) checkMore(d *durableState) error {
 		return fmt.Errorf("%v, of which %v are open", &d.pending, open)
 	}
 	enforced := !m.suspended && d.chore == nil && !d.rules.GetDiscardRefuse() && (!m.trims(d) || !d.mayBeHeld())
+	enforced = enforced && m.heldFrom(d) > d.store.last()
 	counted := open.Len()
 	open.Runs(0, d.reprieve().last, func(_ message.ID, n uint64) bool {
 		counted -= n
@@ -259,7 +260,7 @@ func (m *Machine) checkMore(d *durableState) error {
 	if d.quota.id != 0 {
 		bytes := uint64(0)
 		open.Runs(d.reprieve().last+1, d.quota.id, func(first message.ID, n uint64) bool {
-			bytes += d.store.index.weigh(first, n)
+			bytes += d.weigh(first, n)
 			return true
 		})
 		if bytes != d.quota.bytes || enforced && d.rules.GetByteLimit() > 0 && bytes > d.rules.ByteLimit {

@@ -103,6 +103,9 @@ func (m *Machine) limitPiece(d *durableState, owed uint64, e *effort) (done bool
 		}
 		n = min(n, most)
 		first, last := d.excess(n)
+		if held := m.heldFrom(d); held <= min(last, d.store.last()) {
+			return true, m.shed(d, first, held-1, Discarded) // the replay's next step applies the limits again
+		}
 		if owed > 0 {
 			owed -= n
 		} else {
@@ -130,7 +133,7 @@ func (d *durableState) weighsAtMost(n, bytes uint64) bool {
 	var sum uint64
 	first, last := d.excess(n)
 	d.open().Runs(first, last, func(id message.ID, k uint64) bool {
-		sum += d.store.index.weigh(id, k)
+		sum += d.weigh(id, k)
 		return sum <= bytes
 	})
 	return sum <= bytes

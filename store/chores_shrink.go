@@ -59,6 +59,9 @@ func (m *Machine) shrinkPiece(s *storeState, e *effort) (done bool, err error) {
 	p := &roomPlan{s: s}
 	m.choose(p, s.held(), e, func(after volume) bool { return after.within(s.limits()) || !e.left() })
 	s.spare.tidy()
+	if m.overtakesReplay(p) {
+		return true, nil // a later publish begins the chore again
+	}
 	return e.left(), m.giveUp(p)
 }
 

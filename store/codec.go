@@ -241,7 +241,8 @@ func (x *session) decode(b []byte) error {
 
 // appendTo stores ids, entries and stamps as differences: they ascend. The difference of a stamp that falls wraps around. Compaction moves a batch to a
 // later entry, so an entry may lie before the previous one. That difference and a compacted batch
-// need level 1. They are in a longer record, which has 0 in the place of the count.
+// need level 1. They are in a longer record, which has 0 in the place of the count. From [LevelBodies] on, a count above
+// that of any batch stands for one message and its body.
 func (p *indexPage) appendTo(dst []byte) []byte {
 	if p.batches == nil {
 		return append(dst, p.closed...)
@@ -254,11 +255,19 @@ func (p *indexPage) appendTo(dst []byte) []byte {
 		if b.kept > 0 || b.entry < entry {
 			dst = putInts(dst, 0, entry-min(b.entry, entry), uint64(b.kept), uint64(b.stored))
 		}
-		dst = put(put(put(dst, uint64(b.count)), uint64(b.offset)), uint64(b.bytes))
+		dst = put(put(put(dst, b.countOrBody()), uint64(b.offset)), uint64(b.bytes))
 		dst = put(put(dst, uint64(b.stamp)-stamp), b.live)
 		next, entry, stamp = uint64(b.last())+1, b.entry, uint64(b.stamp)
 	}
 	return dst
+}
+
+// countOrBody returns what a page has in the place of the count of b.
+func (b *batch) countOrBody() uint64 {
+	if b.body != 0 {
+		return message.MaxBatchMessages + uint64(b.body)
+	}
+	return uint64(b.count)
 }
 
 // decodeBatches appends the batches that appendTo encoded, without a check.
@@ -284,6 +293,9 @@ func decodeBatches(b []byte, dst []batch) []batch {
 		if n.count = uint32(more()); n.count == 0 {
 			entry -= more()
 			n.kept, n.stored, n.count = uint32(more()), uint32(more()), uint32(more())
+		}
+		if n.count > message.MaxBatchMessages {
+			n.count, n.body = 1, n.count-message.MaxBatchMessages
 		}
 		n.entry, n.offset, n.bytes = entry, uint32(more()), uint32(more())
 		stamp += more()
@@ -313,6 +325,9 @@ func loadPage(number uint64, b []byte) (*indexPage, error) {
 			kept, stored := uint64(d.uint32()), d.uint32()
 			count = uint64(d.uint32())
 			d.failed = d.failed || less > 0 && more > 0 || less == 0 && kept == 0 || kept >= count || (kept == 0) != (stored == 0)
+		}
+		if count > message.MaxBatchMessages {
+			count = 1
 		}
 		d.uint32()
 		d.uint32()

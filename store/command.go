@@ -222,9 +222,9 @@ func AppendLoadCommit(dst []byte, load, parts uint64) []byte {
 	return appendProto(dst, kindLoadCommit, &statepb.LoadCommit{Load: load, Parts: parts})
 }
 
-// AppendLoadCommitAhead is AppendLoadCommit for a state below [LevelSteady] whose time is ahead of the clocks. See [AppendRaiseAhead].
-func AppendLoadCommitAhead(dst []byte, load, parts uint64) []byte {
-	return appendProto(dst, kindLoadCommit, &statepb.LoadCommit{Load: load, Parts: parts, Ahead: true})
+// AppendLoadCommitOf is AppendLoadCommit with all fields. [AppendRaiseAhead] explains Ahead, and [RestoreFloor] gives Floor.
+func AppendLoadCommitOf(dst []byte, c *statepb.LoadCommit) []byte {
+	return appendProto(dst, kindLoadCommit, c)
 }
 
 // AppendLoadAbort appends a LoadAbort.

@@ -107,6 +107,9 @@ func (m *Machine) dropDurable(d *durableState) error {
 	if d.keyed() && d.store.newest() != 0 {
 		m.droppedKeys = d.name
 	}
+	if d.replaying() {
+		m.releaseHeld(d.store)
+	}
 	m.leaveTable(d)
 	m.dropPages(d)
 	m.unlink(d)

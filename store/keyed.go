@@ -97,7 +97,7 @@ func (m *Machine) latest(b message.Batch, first message.ID, how *posting) (pairs
 		}
 		slices.SortFunc(next, func(a, b renewal) int { return cmp.Compare(a.id, b.id) })
 		if how.belated && how.recovery == nil && !how.resent {
-			next = d.fitting(next, share(uint64(len(b.Bytes())), uint64(b.Count())))
+			next = d.fitting(next, d.weightOf(new(m.sized(d.store, b))))
 		}
 		d.scratch.clear()
 		for _, c := range next {

@@ -76,11 +76,14 @@ func (d *durableState) counted(first message.ID, n uint64) volume {
 		return volume{}
 	}
 	n = uint64(last-first) + 1
-	return volume{n, d.store.index.weigh(first, n)}
+	return volume{n, d.weigh(first, n)}
 }
 
 // weigh returns the accounted bytes of the n messages from first on. All must exist.
-func (x *index) weigh(first message.ID, n uint64) (bytes uint64) {
+func (x *index) weigh(first message.ID, n uint64) uint64 { return x.sum(first, n, (*batch).share) }
+
+// sum adds up what each of the n messages from first on counts for.
+func (x *index) sum(first message.ID, n uint64, each func(*batch) uint64) (bytes uint64) {
 	for n > 0 {
 		page, at, ok := x.find(first)
 		if !ok {
@@ -88,7 +91,7 @@ func (x *index) weigh(first message.ID, n uint64) (bytes uint64) {
 		}
 		for list := x.pages[page].batches; n > 0 && at < len(list) && list[at].first <= first; at++ {
 			k := min(n, uint64(list[at].last()-first)+1)
-			bytes += k * list[at].share()
+			bytes += k * each(&list[at])
 			first, n = first+message.ID(k), n-k
 		}
 	}
@@ -176,7 +179,7 @@ func (d *durableState) excessOfBatch() uint64 {
 	if !ok {
 		return 0
 	}
-	each := max(1, b.share())
+	each := max(1, d.weightOf(b))
 	return max(1, min((d.quota.bytes-d.rules.ByteLimit+each-1)/each, d.open().Count(b.first, b.last())))
 }
 
@@ -190,7 +193,7 @@ func (d *durableState) wholeQuota() quota {
 		last = d.chore.next - 1
 	}
 	d.open().Runs(max(q.id, d.reprieve().last)+1, last, func(first message.ID, n uint64) bool {
-		q.volume = q.plus(volume{n, d.store.index.weigh(first, n)})
+		q.volume = q.plus(volume{n, d.weigh(first, n)})
 		q.id = first + message.ID(n-1)
 		return true
 	})

@@ -38,7 +38,11 @@ func (m *Machine) loadCommit(c *statepb.LoadCommit) Result {
 	case g.next != c.Parts:
 		return Result{Code: SequenceGap, Last: g.next, Detail: fmt.Sprintf("%d of %d parts have come", g.next, c.Parts)}
 	}
-	plan, r := m.planAdoption(g)
+	floor := 0
+	if m.level >= LevelRestore {
+		floor = int(c.Floor)
+	}
+	plan, r := m.planAdoption(g, floor)
 	if r.Code != OK {
 		m.unstage(true)
 		return r
@@ -80,8 +84,8 @@ func refuse(format string, args ...any) Result {
 }
 
 // planAdoption checks the loaded state, and decides which stores and durables take it
-// over.
-func (m *Machine) planAdoption(g *staging) ([]adoption, Result) {
+// over. Stores that begin a new lineage continue at floor or above it.
+func (m *Machine) planAdoption(g *staging, floor int) ([]adoption, Result) {
 	if len(g.state.stores) != len(g.targets) {
 		return nil, refuse("%d of %d stores have come", len(g.state.stores), len(g.targets))
 	}
@@ -98,7 +102,11 @@ func (m *Machine) planAdoption(g *staging) ([]adoption, Result) {
 			return nil, r
 		}
 		a := adoption{to: to, from: from, epoch: from.epoch, counter: from.counter, replaces: to.newest() != 0 && !m.continues(&g.targets[i], to, from)}
-		switch epoch := to.epochAfterLoad(from.epoch); {
+		epoch := to.epochAfterLoad(from.epoch)
+		if g.targets[i].history.lineage == 0 {
+			epoch = max(epoch, floor)
+		}
+		switch {
 		case epoch > math.MaxUint16:
 			return nil, refuse("store %q has no epochs left", to.spec.name)
 		case !ascend(g.targets[i].history.forks, from.epoch):
@@ -162,6 +170,7 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 	m.empty(s)
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.epoch, s.counter, s.messages, s.bytes = a.epoch, a.counter, f.messages, f.bytes
+	s.noReplays = false
 	s.index = f.index
 	s.index.move()
 	s.ext = f.ext

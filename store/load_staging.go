@@ -407,6 +407,10 @@ func (m *Machine) stageBatch(r *statefile.Batch, index uint64, offset uint32) er
 	if p.Count() != int(r.Count) || m.level < LevelSteady && (r.Stamp > state.time || r.Stamp < s.index.stamp()) {
 		return fmt.Errorf("batch %v of %d messages does not fit the others", r.First, r.Count)
 	}
+	if to := m.store(g.targets[r.Store].store); to != nil {
+		// The file does not say which weight the message had. A higher one would make its queue drop messages.
+		b.body = min(m.sized(to, p).body, 1+b.bytes)
+	}
 	for _, d := range g.durables[r.Store] {
 		b.live += d.pending.Count(b.first, b.last())
 	}

@@ -30,7 +30,7 @@ func (m *Machine) additionsOf(t *transaction) additions {
 }
 
 // mayAdd adds a batch whose matches are in scratch. It returns why a durable has no room for it, or a result that is OK.
-func (m *Machine) mayAdd(sums additions, s *storeState, how *posting, count, bytes int) (r Result) {
+func (m *Machine) mayAdd(sums additions, s *storeState, how *posting, b *batch) (r Result) {
 	if sums == nil {
 		return r
 	}
@@ -38,7 +38,7 @@ func (m *Machine) mayAdd(sums additions, s *storeState, how *posting, count, byt
 		if !limits(d.rules) || d.retains() && how.recovery == nil {
 			return
 		}
-		more := sums[d].plus(volume{uint64(n - d.replacements()), uint64(n) * share(uint64(bytes), uint64(count))})
+		more := sums[d].plus(volume{uint64(n - d.replacements()), uint64(n) * d.weightOf(b)})
 		sums[d] = more
 		full := !Durable{d}.Room().Fits(more.messages, more.bytes)
 		if full && (r.Code == OK || d.id < r.Durable) { // the order of scratch.hits must not matter
@@ -46,7 +46,7 @@ func (m *Machine) mayAdd(sums additions, s *storeState, how *posting, count, byt
 		}
 	}
 	for _, d := range how.whole(s) {
-		add(d, count)
+		add(d, int(b.count))
 	}
 	for _, d := range m.scratch.hits {
 		add(d, d.scratch.count)

@@ -133,7 +133,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		pairs = m.wants(s, b, first, how)
 	}
 	stored := min(n, pairs)
-	size := share(uint64(len(data)), n)
+	added := m.sized(s, b)
 	if !how.decided {
 		if r := m.refuseUnwanted(s, b, &how); r.Code != OK {
 			return acceptance{result: r}
@@ -141,7 +141,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		if why := m.undeliverable(s, b, &how); why != "" {
 			return acceptance{result: Result{Code: Undeliverable, Detail: why}}
 		}
-		if m.scratch.demands = m.demands(m.scratch.demands[:0], s, &how, b.Count(), len(data)); len(m.scratch.demands) > 0 {
+		if m.scratch.demands = m.demands(m.scratch.demands[:0], s, &how, &added); len(m.scratch.demands) > 0 {
 			if r := refusal(m.scratch.demands, nil); r.Code != OK {
 				m.forgetMatches()
 				return acceptance{result: m.noteFull(s, r)}
@@ -193,7 +193,8 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 		}
 		d.scratch.clear()
 	}
-	added := batch{first: first, live: pairs, entry: entry, stamp: m.time, count: uint32(n), offset: offset, bytes: uint32(len(data))}
+	added.first, added.live, added.stamp = first, pairs, m.time
+	added.entry, added.offset = entry, offset
 	s.index.add(added)
 	m.entries.add(&added)
 	s.crammed = false // perhaps the store only retains them
@@ -216,7 +217,7 @@ func (m *Machine) accept(s *storeState, data []byte, entry uint64, offset uint32
 	}
 	m.scratch.hits = m.scratch.hits[:0]
 	s.messages += stored
-	s.bytes += stored * size
+	s.bytes += stored * added.share()
 	return acceptance{result: r, sum: b.Sum()}
 }
 

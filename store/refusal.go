@@ -18,7 +18,7 @@ type demand struct {
 }
 
 // demands adds what a batch would give to durables that refuse. Its matches are in scratch.
-func (m *Machine) demands(list []demand, s *storeState, how *posting, count, bytes int) []demand {
+func (m *Machine) demands(list []demand, s *storeState, how *posting, b *batch) []demand {
 	if s.ext == nil { // no durable of the store has rules
 		return list
 	}
@@ -26,10 +26,10 @@ func (m *Machine) demands(list []demand, s *storeState, how *posting, count, byt
 		if !d.rules.GetDiscardRefuse() || !limits(d.rules) {
 			return
 		}
-		list = append(list, demand{d, volume{uint64(n), uint64(n) * share(uint64(bytes), uint64(count))}})
+		list = append(list, demand{d, volume{uint64(n), uint64(n) * d.weightOf(b)}})
 	}
 	for _, d := range how.whole(s) {
-		add(d, count)
+		add(d, int(b.count))
 	}
 	for _, d := range m.scratch.hits {
 		add(d, d.scratch.count)

@@ -33,10 +33,11 @@ func (m *Machine) rewind(c *statepb.Rewind) Result {
 	case m.retained(d.store) == nil:
 		return Result{Code: NoRetention, Durable: id, Detail: fmt.Sprintf("store %q keeps only what its durables want; give it retention in the realm definition", d.store.spec.name)}
 	}
-	from := d.store.position(c.Start)
-	if r := m.roomForReplay(d.store, from); r.Code != OK {
+	if r := m.refuseStart(d.store, c.Start); r.Code != OK {
 		return r
 	}
+	from := d.store.position(c.Start)
+	d.store.noReplays = false
 	r := &d.extend().record
 	r.touch()
 	r.replay.number++
@@ -80,7 +81,7 @@ func (m *Machine) createDurableFrom(c *statepb.CreateDurableFrom) Result {
 		if durableKind(c.Create.Kind).Keyed() {
 			return Result{Code: KindMismatch, Detail: fmt.Sprintf("a %v durable begins with new messages", durableKind(c.Create.Kind))}
 		}
-		if r := m.roomForReplay(s, s.position(c.Start)); r.Code != OK {
+		if r := m.refuseStart(s, c.Start); r.Code != OK {
 			return r
 		}
 	}
@@ -127,6 +128,7 @@ func (m *Machine) backfill(c *statepb.Backfill) Result {
 	}
 	m.progress(d)
 	m.events.touch(d)
+	m.releaseHeld(d.store)
 	if d.rules != nil {
 		m.mayPass(d, ^message.ID(0))
 		m.alarms.running = 1 // an Advance finds the expired messages

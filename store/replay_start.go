@@ -21,6 +21,10 @@ type Reach struct {
 	Gone  bool       // the store no longer retains messages from that start on
 	Ahead bool       // the start is behind the next message
 	First message.ID // the first retained message, or the next id
+
+	// These belong into the start of the command, so that the machine notices a drop before it.
+	Needs   message.ID // the first retained message from the start on, or the next id
+	Dropped uint64
 }
 
 // Reach judges a start. The retention's time has dropped no message that was stored after covered. A store without
@@ -30,10 +34,7 @@ func (m *Machine) Reach(v Store, start *statepb.Start, covered, now time.Time) R
 	if all == nil {
 		return Reach{}
 	}
-	r := Reach{First: v.s.last() + 1}
-	if all.pending.Len() > 0 {
-		r.First = all.pending.Floor()
-	}
+	r := Reach{First: m.firstRetained(v.s, 0), Needs: m.firstRetained(v.s, v.s.position(start)), Dropped: all.outlived()}
 	expired, discarded := Durable{all}.Dropped(Expired), Durable{all}.Dropped(Discarded)
 	if id := message.ID(start.GetId()); id != 0 {
 		// Without these, the ids before the first one belong to messages from before the retention.

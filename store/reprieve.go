@@ -100,6 +100,7 @@ func (m *Machine) skip(d *durableState, last message.ID) {
 		r.replay.next, r.replay.end = 0, 0
 	}
 	m.events.touch(d) // later messages have waited for the replay
+	m.releaseHeld(d.store)
 }
 
 // replaying reports whether a replay of d is under way.

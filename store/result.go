@@ -106,6 +106,8 @@ const (
 	// Undeliverable means that a message cannot wait as its publisher asks; see undeliverable.go. A refused Publish closes its
 	// attempt; nothing else changes.
 	Undeliverable
+	// StartGone means that the retention has dropped the start of a replay since the leader checked it. Nothing changed.
+	StartGone
 )
 
 var codeNames = [...]string{
@@ -115,7 +117,7 @@ var codeNames = [...]string{
 	"static durable", "detached", "stale", "name taken", "diverged", "suspended",
 	"not suspended", "loading", "no such load", "not empty", "load refused",
 	"read-only", "conflict", "no retention", "fenced", "sealed", "declined", "unwanted", "key forgotten",
-	"undeliverable",
+	"undeliverable", "start gone",
 }
 
 // String returns the code in words.

@@ -196,6 +196,13 @@ func (m *Machine) decide(p *roomPlan) string {
 		s.spare.wanted = after.minus(more)
 		return why
 	}
+	if m.overtakesReplay(p) {
+		p.giveUp = nil
+		if m.mayOverdraw(s, growth) { // a later publish gives them up
+			return ""
+		}
+		return why + "; a replay is reading its oldest messages, so try again in a few seconds"
+	}
 	p.shrinks = !after.within(limits)
 	return ""
 }

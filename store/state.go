@@ -36,6 +36,7 @@ type storeState struct {
 	dynamic   uint32           // how many are dynamic
 	ext       *storeExtensions // nil if the store needs none
 	crammed   bool             // see makeRoom
+	noReplays bool             // unsearched has found none, and none has begun since; not saved
 	spare     spare
 	refused   []refused // the newest last; not saved
 	tally     Tally

@@ -20,12 +20,14 @@ func (v Durable) Unused(m *Machine) int64 {
 // millisecond.
 const sizeWork = 4096
 
-// Size returns how many bytes the pending messages of a durable have. For many batches, that is an
+// Size returns how many bytes the pending messages of a durable count for in its limits. For many batches, that is an
 // estimate from the first of them.
-func (m *Machine) Size(v Durable) (bytes uint64) { return v.d.store.sizeOf(&v.d.pending, sizeWork) }
+func (m *Machine) Size(v Durable) (bytes uint64) {
+	return v.d.store.sizeOf(&v.d.pending, sizeWork, v.d.weightOf)
+}
 
 // sizeOf returns the bytes of some stored messages. It weighs at most so many batches, and estimates the rest.
-func (s *storeState) sizeOf(ids *durable.Pending, batches int) (bytes uint64) {
+func (s *storeState) sizeOf(ids *durable.Pending, batches int, each func(*batch) uint64) (bytes uint64) {
 	id, counted := ids.Floor(), uint64(0)
 	for range batches {
 		if id == 0 {
@@ -36,7 +38,7 @@ func (s *storeState) sizeOf(ids *durable.Pending, batches int) (bytes uint64) {
 			return bytes // Loaded refuses a state with such damage
 		}
 		n := ids.Count(id, b.last())
-		bytes, counted = bytes+n*b.share(), counted+n
+		bytes, counted = bytes+n*each(b), counted+n
 		if id, _, ok = ids.NextRun(b.last() + 1); !ok {
 			return bytes
 		}

@@ -42,7 +42,7 @@ func (m *Machine) Spare(v Store) (messages, bytes uint64) {
 			break
 		}
 	}
-	needed := volume{wanted.Len(), s.sizeOf(&wanted, spareBatches)}
+	needed := volume{wanted.Len(), s.sizeOf(&wanted, spareBatches, (*batch).share)}
 	if work <= 0 { // the backlogs may overlap, so this errs towards a full store
 		needed = volume{s.backlog(), s.backlog() * share(needed.bytes, needed.messages)}
 	}

@@ -320,10 +320,11 @@ func (m *Machine) mayPost(t *transaction) Result {
 		if why := m.undeliverable(s, b, &how); why != "" {
 			return Result{Code: Undeliverable, Detail: why}
 		}
-		if r := m.mayAdd(added, s, &how, b.Count(), len(t.batches[i])); r.Code != OK {
+		sizes := m.sized(s, b)
+		if r := m.mayAdd(added, s, &how, &sizes); r.Code != OK {
 			return r
 		}
-		demands = m.demands(demands, s, &how, b.Count(), len(t.batches[i]))
+		demands = m.demands(demands, s, &how, &sizes)
 		stored := min(n, pairs)
 		messages[s] += stored
 		bytes[s] += stored * share(uint64(len(t.batches[i])), n)

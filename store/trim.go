@@ -100,7 +100,7 @@ func (m *Machine) Excess(v Durable, spared []Range) []Range {
 			d.open().Runs(max(r.First, from), r.Last, func(first message.ID, n uint64) bool {
 				waiting.messages -= n
 				if d.rules.ByteLimit > 0 {
-					waiting.bytes -= d.store.index.weigh(first, n)
+					waiting.bytes -= d.weigh(first, n)
 				}
 				return true
 			})
@@ -135,8 +135,8 @@ func (d *durableState) oldestIn(r Range, spared []Range, over volume, e *effort)
 		if !ok {
 			break // drop reports such damage
 		}
-		each := max(1, b.share())
-		n = min(n, uint64(b.last()-first)+1, max(over.messages, (over.bytes+each-1)/each))
+		each := d.weightOf(b)
+		n = min(n, uint64(b.last()-first)+1, max(over.messages, share(over.bytes, max(1, each))))
 		over = over.minus(volume{n, n * each})
 		weight = weight.plus(volume{n, n * each})
 		from = first + message.ID(n)

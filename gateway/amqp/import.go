@@ -39,17 +39,15 @@ type Verdict struct {
 	Warnings         []string       // the last verdict also has those about the whole import
 	Policy           map[string]any // what a new or changed queue or exchange gets beside its arguments
 
-	// Only the last verdict has these: see [amqptool.ImportEffects].
-	ByteLimits []string // they are among its warnings
-	Overdue    error
+	Overdue error // only the last verdict has it: see [amqptool.ImportEffects]
 }
 
 // addEffects gives the last verdict what concerns the whole import.
 func addEffects(verdicts []Verdict, e amqptool.ImportEffects) []Verdict {
 	if len(verdicts) > 0 {
 		last := &verdicts[len(verdicts)-1]
-		last.Warnings = slices.Concat(last.Warnings, e.Notes, e.ByteLimits)
-		last.ByteLimits, last.Overdue = e.ByteLimits, e.Overdue
+		last.Warnings = slices.Concat(last.Warnings, e.Notes)
+		last.Overdue = e.Overdue
 	}
 	return verdicts
 }

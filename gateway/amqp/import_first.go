@@ -3,7 +3,6 @@ package amqp
 import (
 	"strconv"
 
-	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
@@ -18,6 +17,5 @@ func PlanFirstImport(v realm.VirtualHost, level uint32, all []Definition) []Verd
 	}
 	e := topology.New(v.Name).Edit(self, newID)
 	e.MayDowngrade = level < noWayBackFrom
-	verdicts := planOn(e, newID, all)
-	return addEffects(verdicts, amqptool.EffectsOfFirstImport(e.Topology))
+	return planOn(e, newID, all)
 }

@@ -116,9 +116,9 @@ func (ch *channel) leaveOut(queue string, refused outboxStep, n int) {
 	room := ch.nextSettlement(refused.number, queue)
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
-	o, size := &ch.mu.outbox, refused.Size()
+	o, size := &ch.mu.outbox, len(refused.Copy.Body)
 	for i, s := range o.steps[:n] {
-		mayFit := s.number > room || s.ByteLimited && s.Size() < size
+		mayFit := s.number > room || s.ByteLimited && len(s.Copy.Body) < size
 		if s.Refusable && !mayFit && slices.Contains(s.Queues, queue) {
 			s.refused = true
 			o.steps[i].Copy = s.Without(queue)

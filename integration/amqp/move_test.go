@@ -213,7 +213,7 @@ func (m *migration) settle(p tenant) {
 	m.publish(ch, p, "events", "old", movedBacklog)
 }
 
-// capped is a queue whose backlog fits its limit of bytes only in RabbitMQ.
+// capped is a queue whose backlog fits its limit of bytes only if that counts nothing but bodies.
 var capped = tenant{"clerk", "ledger-2026", "billing", "billing", "capped", "classic"}
 
 const cappedBacklog = 1000
@@ -223,7 +223,7 @@ func (m *migration) fillCapped() {
 	m.publish(m.start(capped, oldHost), capped, "", capped.queue, cappedBacklog)
 }
 
-// moveCapped follows the guide, but raises the limit too late. No message may be lost.
+// moveCapped follows the guide, at first with a limit that is too low. No message may be lost.
 func (m *migration) moveCapped() {
 	here, there := m.start(capped, newHost), m.start(capped, oldHost)
 	count := func(ch *rabbit.Channel) int {
@@ -232,11 +232,12 @@ func (m *migration) moveCapped() {
 		return q.Messages
 	}
 	m.follow(m.block("perdure amqp policy set moving"))
+	m.perdure("amqp", "policy", "set", "cap", "^capped$", `{"max-length-bytes": 1000}`, "--vhost", capped.vhost, "--yes")
 	m.shovel("in", capped)
 	if count(here) >= cappedBacklog {
 		m.t.Fatal("the backlog fits its limit")
 	}
-	m.perdure("amqp", "policy", "set", "cap", "^capped$", `{"max-length-bytes": 10000000}`, "--vhost", capped.vhost, "--yes")
+	m.perdure("amqp", "policy", "set", "cap", "^capped$", `{"max-length-bytes": 10000}`, "--vhost", capped.vhost, "--yes")
 	m.shovel("in", capped)
 	m.follow(m.block("perdure amqp policy delete moving"))
 	bodies := map[string]bool{}

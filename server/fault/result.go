@@ -16,7 +16,7 @@ func OfResult(r store.Result) *Fault {
 	switch {
 	case r.Detail == "":
 	case r.Code == store.ReadOnly, r.Code == store.Sealed, r.Code == store.Conflict, r.Code == store.NoRetention, r.Code == store.KindMismatch,
-		r.Code == store.Unwanted, r.Code == store.Undeliverable:
+		r.Code == store.Unwanted, r.Code == store.Undeliverable, r.Code == store.StartGone:
 		text = r.Detail // which says so itself
 	default:
 		text += ": " + r.Detail
@@ -69,6 +69,7 @@ var resultReasons = map[store.Code]perdurepb.Reason{
 	store.Sealed:           perdurepb.Reason_REASON_NOT_LEADER,
 	store.Declined:         perdurepb.Reason_REASON_OVERLOADED, // the reason was lost with a stream; the next try gets it again
 	store.Fenced:           perdurepb.Reason_REASON_FENCED,
+	store.StartGone:        perdurepb.Reason_REASON_COMPACTED,
 	store.NoRetention:      perdurepb.Reason_REASON_NO_RETENTION,
 	store.Loading:          perdurepb.Reason_REASON_LOADING,
 	store.NotSuspended:     perdurepb.Reason_REASON_NOT_SUSPENDED,

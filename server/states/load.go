@@ -70,6 +70,7 @@ type loading struct {
 	verified func(*perdurepb.LoadVerified) error
 
 	load      uint64
+	floor     uint32 // the epoch in which restored stores continue; 0: none
 	next      uint64 // the first part that the cluster lacks
 	file      fileMark
 	manifest  *statefile.Manifest
@@ -474,11 +475,8 @@ func (l *loading) replicate(ctx context.Context) error {
 	if err := l.checkPeak(ctx); err != nil {
 		return err
 	}
-	command := store.AppendLoadCommit(nil, l.load, parts)
-	if l.manifest.Level < cluster.LevelSteady && l.manifest.Time > l.t.Group.Wall()+int64(cluster.MostTimeError) {
-		command = store.AppendLoadCommitAhead(nil, l.load, parts)
-	}
-	result, err := l.t.Propose(ctx, command)
+	ahead := l.manifest.Level < cluster.LevelSteady && l.manifest.Time > l.t.Group.Wall()+int64(cluster.MostTimeError)
+	result, err := l.t.Propose(ctx, store.AppendLoadCommitOf(nil, &statepb.LoadCommit{Load: l.load, Parts: parts, Ahead: ahead, Floor: l.floor}))
 	if err == nil && result.Code != store.OK {
 		err = l.refused(result)
 	}

@@ -102,8 +102,8 @@ type Target struct {
 	// Reach raises the cluster's level, unless it has that level. what names the thing that needs it. With
 	// dry set it only finds out whether that is possible.
 	Reach func(ctx context.Context, level store.Level, what string, dry bool) error
-	// Reserve has the realm record the epochs to which a load takes its stores, which are in the order of the file.
-	Reserve func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error
+	// Reserve has the realm record the epochs to which a load takes its stores, which are in the order of the file. floor is that of the LoadCommit.
+	Reserve func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget, floor uint32) error
 	// Loadable, if not nil, returns why the stores of a file may not replace those with some names. It runs on the loop of the group.
 	Loadable func(m *store.Machine, names []string, file *statefile.Manifest) error
 	// Ending, if not nil, is the place of a cluster whose epoch ends. A saved state then has the lineages at any level.

@@ -1261,6 +1261,7 @@ type LoadCommit struct {
 	Load          uint64                 `protobuf:"fixed64,1,opt,name=load,proto3" json:"load,omitempty"`
 	Parts         uint64                 `protobuf:"varint,2,opt,name=parts,proto3" json:"parts,omitempty"` // how many there are
 	Ahead         bool                   `protobuf:"varint,3,opt,name=ahead,proto3" json:"ahead,omitempty"` // from level 2 on: the state is of a lower level, and ahead of the clocks; its delivery times become delays
+	Floor         uint32                 `protobuf:"varint,4,opt,name=floor,proto3" json:"floor,omitempty"` // from level 5 on: each store that begins a new lineage continues in this epoch at least
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1314,6 +1315,13 @@ func (x *LoadCommit) GetAhead() bool {
 		return x.Ahead
 	}
 	return false
+}
+
+func (x *LoadCommit) GetFloor() uint32 {
+	if x != nil {
+		return x.Floor
+	}
+	return 0
 }
 
 // LoadAbort ends a load and deletes what was loaded so far.
@@ -3180,8 +3188,10 @@ func (x *Rewind) GetStart() *Start {
 // Start is a position in a store.
 type Start struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`     // the first message; 1 is the earliest
-	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"` // if id is 0: the first message stored at or after this T, ns since 1970
+	Id            uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`           // the first message; 1 is the earliest
+	Time          int64                  `protobuf:"varint,2,opt,name=time,proto3" json:"time,omitempty"`       // if id is 0: the first message stored at or after this T, ns since 1970
+	Needs         uint64                 `protobuf:"varint,3,opt,name=needs,proto3" json:"needs,omitempty"`     // from level 5 on: the first id that the leader has found from there on; 0: it has not looked
+	Dropped       uint64                 `protobuf:"varint,4,opt,name=dropped,proto3" json:"dropped,omitempty"` // beside it: how many messages the retention had dropped by then
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3226,6 +3236,20 @@ func (x *Start) GetId() uint64 {
 func (x *Start) GetTime() int64 {
 	if x != nil {
 		return x.Time
+	}
+	return 0
+}
+
+func (x *Start) GetNeeds() uint64 {
+	if x != nil {
+		return x.Needs
+	}
+	return 0
+}
+
+func (x *Start) GetDropped() uint64 {
+	if x != nil {
+		return x.Dropped
 	}
 	return 0
 }
@@ -4224,12 +4248,13 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x06IdFork\x12\x12\n" +
 	"\x04last\x18\x01 \x01(\x04R\x04last\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\rR\x05epoch\x12!\n" +
-	"\flast_session\x18\x03 \x01(\x04R\vlastSession\"L\n" +
+	"\flast_session\x18\x03 \x01(\x04R\vlastSession\"b\n" +
 	"\n" +
 	"LoadCommit\x12\x12\n" +
 	"\x04load\x18\x01 \x01(\x06R\x04load\x12\x14\n" +
 	"\x05parts\x18\x02 \x01(\x04R\x05parts\x12\x14\n" +
-	"\x05ahead\x18\x03 \x01(\bR\x05ahead\"\x1f\n" +
+	"\x05ahead\x18\x03 \x01(\bR\x05ahead\x12\x14\n" +
+	"\x05floor\x18\x04 \x01(\rR\x05floor\"\x1f\n" +
 	"\tLoadAbort\x12\x12\n" +
 	"\x04load\x18\x01 \x01(\x06R\x04load\"\x1a\n" +
 	"\x04Tick\x12\x12\n" +
@@ -4402,10 +4427,12 @@ const file_api_state_v1_state_proto_rawDesc = "" +
 	"\x04lost\x18\x03 \x01(\x04R\x04lost\"Q\n" +
 	"\x06Rewind\x12\x18\n" +
 	"\adurable\x18\x01 \x01(\x04R\adurable\x12-\n" +
-	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"+\n" +
+	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\"[\n" +
 	"\x05Start\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
-	"\x04time\x18\x02 \x01(\x03R\x04time\"\x8d\x01\n" +
+	"\x04time\x18\x02 \x01(\x03R\x04time\x12\x14\n" +
+	"\x05needs\x18\x03 \x01(\x04R\x05needs\x12\x18\n" +
+	"\adropped\x18\x04 \x01(\x04R\adropped\"\x8d\x01\n" +
 	"\x11CreateDurableFrom\x127\n" +
 	"\x06create\x18\x01 \x01(\v2\x1f.perdure.state.v1.CreateDurableR\x06create\x12-\n" +
 	"\x05start\x18\x02 \x01(\v2\x17.perdure.state.v1.StartR\x05start\x12\x10\n" +

@@ -83,33 +83,8 @@ func planPolicy(ctx context.Context, h *vhost.Host, change *PolicyChange, do vho
 
 // ImportEffects is what an import does to queues and their messages.
 type ImportEffects struct {
-	Notes      []string
-	ByteLimits []string // a warning for each queue that gets a limit of bytes at which it drops messages
-	Overdue    error    // not nil if a new time to live removes messages at once
-}
-
-// byteLimits warns of the queues of t that get a first or a lower limit of bytes, and drop their oldest messages at it.
-// RabbitMQ counts only bodies, so a backlog that fits there may not fit here. The policies and queues are those before the import.
-func byteLimits(t *topology.Topology, before topology.PolicySet, queues []*topology.Queue) (warnings []string) {
-	had := make(map[string]*topology.Queue, len(queues))
-	for _, q := range queues {
-		had[q.ID] = before.Wanted(q)
-	}
-	unlimited := &topology.Queue{Settings: topology.Settings{MaxBytes: -1}}
-	for q := range t.AllQueues() {
-		next := t.Policies().Wanted(q)
-		if next.LoweredFrom(&cmp.Or(had[q.ID], unlimited).Settings).Bytes {
-			warnings = append(warnings, fmt.Sprintf("queue %q drops its oldest messages beyond %d bytes, and Perdure also counts their properties, "+
-				"which can be eight times as much; raise max-length-bytes before you move a backlog", q.Name, next.MaxBytes))
-		}
-	}
-	slices.Sort(warnings)
-	return warnings
-}
-
-// EffectsOfFirstImport is [EffectsOfImport] for a virtual host that does not exist yet.
-func EffectsOfFirstImport(t *topology.Topology) ImportEffects {
-	return ImportEffects{ByteLimits: byteLimits(t, nil, nil)}
+	Notes   []string
+	Overdue error // not nil if a new time to live removes messages at once
 }
 
 // refuseOverdue returns an error if a new time to live removes messages at once. RabbitMQ would keep them, so its tools expect no loss.
@@ -138,7 +113,7 @@ func EffectsOfImport(ctx context.Context, h *vhost.Host, t *topology.Topology, b
 		}
 		notes = append(notes, fmt.Sprintf("the limits of queue %q remove %d of its messages, and put %d more at risk; they %s", l.Queue, l.Removes, l.AtRisk, fate))
 	}
-	return ImportEffects{notes, byteLimits(t, before, queues), plan.refuseOverdue()}, nil
+	return ImportEffects{notes, plan.refuseOverdue()}, nil
 }
 
 // Kind returns "policy" or "operator policy".

@@ -104,7 +104,7 @@ func (g *generator) newQueue(i int) table {
 		g.maybe(20, a, "x-max-priority", 1, 3, 9, 40)
 		g.maybe(5, a, "x-message-ttl", 0)
 	}
-	if g.maybe(g.stress("limits", 15, 70), a, "x-max-length", 0, 1, 1, 2, 2, "l:3") || g.maybe(g.stress("limits", 5, 70), a, "x-max-length-bytes", 11*bulk-100, 18*bulk-100) {
+	if g.maybe(g.stress("limits", 15, 70), a, "x-max-length", 0, 1, 1, 2, 2, "l:3") || g.maybe(g.stress("limits", 15, 70), a, "x-max-length-bytes", 9, 10, 12, 14, 20) {
 		g.maybe(50, a, "x-overflow", "drop-head", "reject-publish", "reject-publish")
 	}
 	// The dead letters of two queues have no order. So only the first queue may make some without a rejection.
@@ -125,9 +125,6 @@ func (g *generator) newQueue(i int) table {
 	}
 	return q
 }
-
-// bulk is how often a sequence with a limit of bytes repeats each body. The door counts the properties too, and these then decide nothing.
-const bulk = 4000
 
 func (g *generator) anyQueueHas(argument string) bool {
 	return slices.ContainsFunc(g.queues, func(q table) bool { return inner(q, "arguments")[argument] != nil })
@@ -292,9 +289,7 @@ func (g *generator) publish() step {
 	if !g.quorum && inner(g.queues[1], "arguments")["x-dead-letter-exchange"] == nil && !g.s.hasQueue(func(q *queue) bool { return q.messages > 0 }) {
 		g.maybe(5, f, "expiration", "0")
 	}
-	if g.maybe(2, f, "repeat", 5000); g.anyQueueHas("x-max-length-bytes") {
-		f["repeat"] = bulk
-	}
+	g.maybe(2, f, "repeat", 5000)
 	g.maybe(2, f, "body", "")
 	if g.percent(8) {
 		for _, name := range []string{"content-type", "content-encoding", "correlation-id", "reply-to", "message-id", "type", "app-id", "cluster-id"} {

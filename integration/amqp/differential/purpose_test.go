@@ -103,12 +103,6 @@ var purposes = []purpose{
 		},
 	},
 	{
-		name:   "x-max-length-bytes counts the properties too",
-		reason: "A durable counts what a message takes in the store.",
-		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length-bytes":5}}
-			1 basic.publish {"routing-key":"$q","body":"m1"}`,
-	},
-	{
 		name:   "a full queue with priorities drops its oldest message",
 		reason: "RabbitMQ drops the head, which is the most urgent one.",
 		example: `1 queue.declare {"queue":"$q","arguments":{"x-max-length":1,"x-max-priority":1}}

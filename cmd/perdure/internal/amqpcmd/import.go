@@ -122,8 +122,7 @@ type importPlan struct {
 	LeftOut []rabbit.Omission `json:"left_out"`
 	Realm   *realmPlan        `json:"realm,omitempty"` // nil without --users
 
-	waiting    []string // queues that get a part of their policies later
-	byteLimits []string // the warnings of queues that may drop a moved backlog
+	waiting []string // queues that get a part of their policies later
 }
 
 type hostPlan struct {
@@ -167,7 +166,6 @@ func planImport(ctx context.Context, c *client.Client, b *rabbit.Broker, logins 
 		hp := &hostPlan{Name: h.Name, Changes: []importStep{}, Warnings: h.Warnings, host: r.VirtualHosts[at]}
 		for i, d := range h.Definitions {
 			hp.Warnings = append(hp.Warnings, verdicts[i].Warnings...)
-			plan.byteLimits = append(plan.byteLimits, verdicts[i].ByteLimits...)
 			switch v := verdicts[i]; {
 			case v.Refusal != "":
 				plan.LeftOut = append(plan.LeftOut, omission(h.Name, d, v))
@@ -269,9 +267,6 @@ func (plan *importPlan) incomplete() error {
 		if !awaitsLevel || plan.steps() > 0 { // scripts repeat an earlier import, also amid an upgrade
 			kinds = append(kinds, o.Kind)
 		}
-	}
-	if len(plan.byteLimits) > 0 {
-		plan.waiting = append(plan.waiting, "a new limit of bytes can drop the moved backlog of "+cli.CountOf(len(plan.byteLimits), "queue")+"; see the notes")
 	}
 	if len(kinds) > 0 {
 		return cli.Incomplete("the import leaves out what changes the flow of messages or the rights of users", append([]string{counted(kinds)}, plan.waiting...))

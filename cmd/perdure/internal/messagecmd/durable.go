@@ -415,8 +415,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 			"the durable and its subscribers stay, and other durables keep their messages. This cannot be undone.\n" +
 			"If the durable has the rule spare_held, the held messages stay, except with --ids.\n\n" +
 			"With --ids it deletes only these messages, at most 10,000, and skips those that the durable does not have.\n" +
-			"After a restore, an id may name another message. So scripts give the version that perdure browse -o json\n" +
-			"prints: the command refuses a version from before a restore.",
+			"It also takes the versions that perdure browse -o json prints, and refuses those from before a restore.",
 		Example: "  perdure durable purge default d --dry-run\n  perdure durable purge default d --yes\n  perdure durable purge default d --until-id 1200 --yes\n" +
 			"  perdure durable purge default d --ids 17,20-25",
 		Args: namesOf("STORE", "DURABLE..."),

@@ -169,9 +169,9 @@ func mapPutCommand(p *cli.Program) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "put ENDPOINT DURABLE KEY VALUE [KEY VALUE]...",
 		Short: "Set the values of keys, all or none",
-		Long: "Sets the value of each KEY. Either all values are set, or none. With --if-revision the command sets one key,\n" +
-			"and only if its message has that id; 0 means that there is no such key yet. If the map does not exist, the\n" +
-			"command creates it. After a restore, an id may belong to another value; --if-version notices that.\n\n" +
+		Long: "Sets the value of each KEY. Either all values are set, or none. With --if-version the command sets one key,\n" +
+			"and only if it still has that version. --if-revision takes the id of the key's message instead, or 0 for a\n" +
+			"key that must not exist yet. If the map does not exist, the command creates it.\n\n" +
 			"The VALUE - stands for all of standard input, and --from-file takes the place of the last VALUE.\n" +
 			"With -o json, a put of one key prints its id and its version.",
 		Example: "  perdure map put default seats 12A Ada 12B Bob\n" +

@@ -136,7 +136,7 @@ type Copy struct {
 	Queues []string // ids
 	// Refusable says that its queues refuse messages beyond a limit. Do not wait for room. After a refusal, store it [Copy.Without] that queue.
 	Refusable bool
-	// ByteLimited says that its queues have a limit of bytes. A store would charge them the average of a batch, so the copy needs its own.
+	// ByteLimited says that its queues have a limit of bytes. A store counts the body only of a message that has its own batch.
 	ByteLimited bool
 }
 
@@ -231,7 +231,7 @@ func (m *Message) Copies(t *topology.Topology, queues []string) (copies []Copy, 
 	return copies, refused
 }
 
-// queuesOfCopy returns how many queues may share a copy. A limit of bytes charges each queue for the names of all.
+// queuesOfCopy returns how many queues may share a copy. Below level 5, a limit of bytes charges each queue for the names of all.
 func (m *Message) queuesOfCopy(byteLimited bool) int {
 	if byteLimited {
 		return min(8+len(m.Body)/256, queuesOfCopy)

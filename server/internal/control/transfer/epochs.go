@@ -44,8 +44,8 @@ func (tr *Transfer) reserveTokens(ctx context.Context, t *route.Target, file *st
 }
 
 // reserveEpochs makes sure that the next floors of a cluster are above the epochs to which a load takes its
-// stores, and above its tokens. targets are in the order of the file's stores.
-func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *statefile.Manifest, targets []*statepb.LoadTarget) error {
+// stores, and above its tokens. targets are in the order of the file's stores, and floor is that of the LoadCommit.
+func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *statefile.Manifest, targets []*statepb.LoadTarget, floor uint32) error {
 	if err := tr.reserveTokens(ctx, t, file); err != nil {
 		return err
 	}
@@ -54,7 +54,8 @@ func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *st
 		for i, to := range targets {
 			st, ok := svc.Store(to.GetStore())
 			if defined := c.Store(to.GetStore()); ok && defined != nil {
-				base = max(base, st.EpochAfterLoad(file.Stores[i].Epoch)-EpochsOf(c, defined))
+				epoch := max(st.EpochAfterLoad(file.Stores[i].Epoch), int(floor))
+				base = max(base, epoch-EpochsOf(c, defined))
 			}
 		}
 	}); err != nil || base < int(c.EpochBase)+store.EpochGap {

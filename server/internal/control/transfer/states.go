@@ -78,8 +78,8 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 		},
 		LacksMemory: func(ctx context.Context) (string, error) { return tr.lacksMemory(ctx, t) },
 		Extended:    func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
-		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget) error {
-			return tr.reserveEpochs(ctx, t, file, stores)
+		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget, floor uint32) error {
+			return tr.reserveEpochs(ctx, t, file, stores, floor)
 		},
 		Reach: func(ctx context.Context, level store.Level, what string, dry bool) error {
 			if !dry {

@@ -47,6 +47,7 @@ type queueMove struct {
 	to      uint64
 	room    store.Room
 	weighed bool // the target limits its bytes, and would charge each message the average of its batch
+	bodies  bool // that limit counts only bodies
 }
 
 // MoveMessages implements perdurepb.AdminServer.
@@ -147,6 +148,7 @@ func (q *queueMove) begin(svc *service.Service, now cluster.Now) (err error) {
 	}
 	from, to := both[0], both[1]
 	q.to, q.room, q.weighed = to.ID(), to.Room(), to.Rules().GetByteLimit() > 0
+	q.bodies = svc.CountsBodies(to)
 	q.head = &statepb.Transact{
 		Settles:    []*statepb.SettleIn{{Durable: from.ID(), Strict: true, Rewinds: new(from.Rewinds())}},
 		Conditions: []*statepb.Condition{{Store: q.topology, Durable: entries.ID(), Key: m.GetEntry(), Revision: m.GetRevision()}},
@@ -218,7 +220,7 @@ func (q *queueMove) command() (command []byte, fitting int, err error) {
 		if err != nil {
 			return nil, 0, err
 		}
-		size += len(batch)
+		size += q.weight(batch)
 		if !q.room.Holds(uint64(fitting+n), uint64(size)) {
 			break
 		}
@@ -234,4 +236,12 @@ func (q *queueMove) command() (command []byte, fitting int, err error) {
 		}
 	}
 	return store.AppendTransact(nil, 0, 0, 0, q.head, batches...), fitting, nil
+}
+
+// weight returns what a batch counts for in the target's limit of bytes. With such a limit, it has one message.
+func (q *queueMove) weight(batch []byte) int {
+	if h, err := message.ParseHeader(batch); err == nil && q.bodies {
+		return h.BodyRawLen
+	}
+	return len(batch)
 }

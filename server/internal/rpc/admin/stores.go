@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -301,8 +302,9 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 	err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Service, d store.Durable) {
 		id, needs = d.ID(), svc.RewindNeeds(d.ID(), translate.Start(m.GetFrom()))
 	})
+	var start *statepb.Start
 	if err == nil {
-		err = t.CheckStart(ctx, m.GetFrom())
+		start, err = t.CheckStart(ctx, m.GetFrom())
 	}
 	if err == nil {
 		err = adm.Finder.RequireDurables(ctx, t.Cluster)
@@ -312,7 +314,7 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 	}
 	var r store.Result
 	if err == nil {
-		r, err = t.Propose(ctx, store.AppendRewind(nil, id, translate.Start(m.GetFrom())))
+		r, err = t.Propose(ctx, store.AppendRewind(nil, id, start))
 	}
 	if err != nil {
 		return nil, t.Fault(err)

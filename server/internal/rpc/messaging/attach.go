@@ -280,8 +280,9 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	if err == nil && len(own) > 0 {
 		err = t.ReachLevel(ctx, store.LevelOfOwn(own), "a durable with rules of its own")
 	}
+	start := translate.Start(open.GetFrom())
 	if err == nil && !kind.Keyed() && !deleted { // a subscriber whose durable has expired is told of its gap
-		err = t.CheckStart(ctx, open.GetFrom())
+		start, err = t.CheckStart(ctx, open.GetFrom())
 	}
 	matcher := w.matcher
 	if matcher != "" {
@@ -297,13 +298,13 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 		Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
 	}
 	command := store.AppendCreateDurable(nil, create)
-	if from := open.GetFrom(); len(own) > 0 {
-		command = store.AppendCreateOwnDurable(nil, create, translate.Start(from), own)
-	} else if from != nil || !kind.First() {
+	if len(own) > 0 {
+		command = store.AppendCreateOwnDurable(nil, create, start, own)
+	} else if start != nil || !kind.First() {
 		if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskAlways).Until(); why != "" {
 			return r, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s can be created when %s", name, why)
 		}
-		command = store.AppendCreateDurableFrom(nil, create, translate.Start(from))
+		command = store.AppendCreateDurableFrom(nil, create, start)
 	}
 	r, err = p.messaging.budgets.propose(ctx, t, claimant{name: name, matcher: w.parsed}, command)
 	if r.Code == store.MatcherMismatch {

@@ -31,6 +31,8 @@ func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdur
 	fork, forked := st.ForkAfter(epoch)
 	empty := fork.Last == 0 && fork.LastSession == 0 // so the lineage does not matter
 	switch {
+	case outlastsRestore(svc, st, open):
+		return crossing{}
 	case !open.GetCrossesForks() || !forked || !same && !empty:
 		return crossing{refused: fault.Newf(perdurepb.Reason_REASON_EPOCH_CHANGED, "session %d belongs to epoch %d, but store %s is in epoch %d: it is not known whether unconfirmed messages are stored; open a new session",
 			open.GetSession(), open.GetEpoch(), t.Store.Name, opened.Epoch)}
@@ -39,6 +41,15 @@ func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdur
 	}
 	_, known := svc.Session(open.GetSession())
 	return crossing{lost: !known && open.GetSession() > fork.LastSession}
+}
+
+// outlastsRestore reports whether a restored file has brought the publisher's session, and the publisher can continue where that ends.
+func outlastsRestore(svc *service.Service, st store.Store, open *perdurepb.PublishOpen) bool {
+	session, known := svc.Session(open.GetSession())
+	if !known || !st.RestoredFrom(uint16(open.GetEpoch())) {
+		return false
+	}
+	return open.GetCrossesForks() || session.Last+1 >= open.GetFirstUnconfirmed()
 }
 
 // resentBy names the unconfirmed batches that a publisher brings across a fork, or returns nil. It runs in a turn of the group.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/translate"
@@ -37,10 +38,12 @@ func (t *Target) Reach(svc *service.Service, from *perdurepb.From) store.Reach {
 	return svc.Machine.Reach(st, translate.Start(from), covered, now)
 }
 
-// CheckStart refuses the start of a new durable or of a rewind if the retention has dropped it, or if it lies ahead. from may be nil.
-func (t *Target) CheckStart(ctx context.Context, from *perdurepb.From) error {
+// CheckStart returns the start of a new durable or of a rewind, for its command. It refuses one that the retention has dropped,
+// or that lies ahead. from may be nil.
+func (t *Target) CheckStart(ctx context.Context, from *perdurepb.From) (*statepb.Start, error) {
+	start := translate.Start(from)
 	if isEarliest(from) {
-		return nil
+		return start, nil
 	}
 	var r store.Reach
 	var last message.ID
@@ -50,11 +53,18 @@ func (t *Target) CheckStart(ctx context.Context, from *perdurepb.From) error {
 			last = st.LastID()
 		}
 	})
+	if err != nil {
+		return nil, err
+	}
+	start.Needs, start.Dropped = uint64(r.Needs), r.Dropped
+	return start, t.refuseStart(from, r, last)
+}
+
+// refuseStart returns the error for a start that is gone or lies ahead, or nil. last is the store's last id.
+func (t *Target) refuseStart(from *perdurepb.From, r store.Reach, last message.ID) error {
 	id, at := message.ID(from.GetId()), time.Unix(0, from.GetTime()).UTC().Format(time.RFC3339)
 	const advice = "to do without the missing messages, begin with the earliest one"
 	switch {
-	case err != nil:
-		return err
 	case r.Ahead && id != 0:
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s has no message %v yet; its last one is %v", t.Store.Name, id, last)
 	case r.Ahead:
