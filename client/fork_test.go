@@ -287,7 +287,7 @@ func testIDsRiseWithoutSurvivors(t *testing.T) {
 		f.load(file)
 		p := sure(f.c.Publisher(f.ctx, "orders"))(f)
 		id := f.publish(p, "restored", 1)
-		if round == 0 && id != last+1 || id <= last {
+		if id <= last {
 			t.Fatalf("round %d: message %v follows %v", round, id, last)
 		}
 		last = id

@@ -158,10 +158,7 @@ func testSaveAndLoad(t *testing.T) {
 			t.Errorf("dry run %v: suspended %v", dry, !dry)
 		}
 	}
-	_, _, again := other.save(&perdurepb.SaveClusterRequest{})
-	if again.StateHash != manifest.StateHash {
-		t.Errorf("state hash %s, want %s", again.StateHash, manifest.StateHash)
-	}
+	other.wantRestored(file)
 	other.resume()
 	p, err := other.publisher(&perdurepb.PublishOpen{Endpoint: "flights", Session: p.opened.Session})
 	if err != nil {
@@ -334,8 +331,21 @@ func testLoadInterrupted(t *testing.T) {
 	_, err = l.next()
 	wantReason(t, err, perdurepb.Reason_REASON_NO_SUCH_LOAD)
 	other.nothingLoaded()
-	if _, _, m := other.save(&perdurepb.SaveClusterRequest{}); m.StateHash != manifest.StateHash {
-		t.Errorf("state hash %s, want %s", m.StateHash, manifest.StateHash)
+	other.wantRestored(file)
+}
+
+// wantRestored checks that cluster main differs from a file only in the ids with which its stores continue.
+func (n *node) wantRestored(file []byte) {
+	n.t.Helper()
+	again, _, _ := n.save(&perdurepb.SaveClusterRequest{})
+	_, err := statefile.Diff(bytes.NewReader(file), bytes.NewReader(again), math.MaxInt, func(d statefile.Difference) error {
+		if d.What != "last id" {
+			n.t.Errorf("the restored cluster differs: %+v", d)
+		}
+		return nil
+	})
+	if err != nil {
+		n.t.Fatal(err)
 	}
 }
 

@@ -105,7 +105,7 @@ func testLoadWithReplaceGoesOn(t *testing.T) {
 	if loaded, err := other.load(&perdurepb.LoadOpen{Replace: true}, file); err != nil || loaded.Messages != 6 {
 		t.Errorf("%v (%v)", loaded, err)
 	}
-	if id := other.last("flights"); id.Epoch() != 0 {
+	if id := other.last("flights"); id.Epoch() == 0 || id.Counter() != 0 {
 		t.Errorf("its last id is %v", id)
 	}
 }
@@ -148,7 +148,7 @@ func testLoadRepeated(t *testing.T) {
 		last := other.last("flights")
 		want(other, &perdurepb.LoadOpen{Replace: replace, DryRun: true}, true, false)
 		want(other, &perdurepb.LoadOpen{Replace: replace}, true, false)
-		if now := other.last("flights"); now != last || replace != (last.Epoch() > 0) {
+		if now := other.last("flights"); now != last || last.Epoch() == 0 {
 			t.Errorf("replace %v: the last id is %v, and was %v", replace, now, last)
 		}
 		other.wantSuspended(true)
@@ -157,7 +157,7 @@ func testLoadRepeated(t *testing.T) {
 		_, err := other.load(&perdurepb.LoadOpen{}, file)
 		wantReason(t, err, perdurepb.Reason_REASON_NOT_EMPTY)
 		want(other, &perdurepb.LoadOpen{Replace: true}, false, false)
-		if now := other.last("flights"); now.Epoch() != last.Epoch()+1 {
+		if now := other.last("flights"); now.Epoch() <= last.Epoch() {
 			t.Errorf("replaced again: the last id is %v, and was %v", now, last)
 		}
 	}

@@ -32,6 +32,10 @@ func RestoreFloor(at Place, load uint64, highest int) uint32 {
 	return uint32(floor)
 }
 
+// FarAbove reports whether the store has left an epoch as far behind as a draw would take it. A load from that epoch then needs
+// no floor. So a store that takes the same file every day does not run out of epochs.
+func (v Store) FarAbove(epoch uint16) bool { return int(v.s.epoch) > int(epoch)+8*EpochGap }
+
 // RestoredFrom reports whether a load with a new lineage has ended an epoch of the store, and no fork has followed.
 func (v Store) RestoredFrom(epoch uint16) bool {
 	h := &v.s.history

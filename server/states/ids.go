@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -43,13 +42,18 @@ func (l *loading) lineage(m *store.Machine, saved *statefile.StoreSummary, to st
 // restores reports whether other servers, or a deleted store, may have given the ids that a store of the file would continue with.
 func (l *loading) restores(saved *statefile.StoreSummary, to store.Store) bool {
 	if l.manifest.ClusterID != clusterID(l.s.place(l.t.Cluster)) {
-		return true
+		return !to.FarAbove(saved.Epoch)
 	}
 	return to.LastID() == 0 && saved.LastID != 0
 }
 
 // drawFloor returns the epoch in which restored stores continue, or 0 if the load restores none.
+// A cluster that is formed again has its floors from the realm.
 func (l *loading) drawFloor(m *store.Machine) uint32 {
+	v, _ := l.s.options.Realm()
+	if v == nil || v.Level < catalog.LevelSafe || l.t.Cluster.StateHash != "" {
+		return 0
+	}
 	highest, needed := 0, false
 	for i, target := range l.targets {
 		saved := &l.manifest.Stores[i]
@@ -64,29 +68,18 @@ func (l *loading) drawFloor(m *store.Machine) uint32 {
 	return store.RestoreFloor(l.s.place(l.t.Cluster), l.load, highest)
 }
 
-// prepareIDs lets the realm and the cluster record where the ids of the file end, and where the stores continue.
+// prepareIDs lets the realm and the cluster record where the ids of the file end, and where the stores continue. Without a floor, only
+// programs that keep revisions need the record of the cluster, so only a file with keys raises the level for it.
 func (l *loading) prepareIDs(ctx context.Context) error {
-	if l.t.Cluster.StateHash == "" { // a cluster that is formed again has its floors from the realm
-		if err := l.prepareRestore(ctx); err != nil {
+	keyed := slices.ContainsFunc(l.durables, func(d statefile.Durable) bool { return d.Kind.Keyed() })
+	if l.floor != 0 {
+		if err := l.t.Reach(ctx, store.LevelRestore, "new ids after a restore", false); err != nil {
 			return err
 		}
-	}
-	return l.t.Reserve(ctx, l.manifest, l.targets, l.floor)
-}
-
-// prepareRestore sets l.floor. Below level 5, a restored store gives ids again, and only records where they begin.
-// Only programs that keep revisions need that record, so only a file with keys raises the level for it.
-func (l *loading) prepareRestore(ctx context.Context) error {
-	if v, _ := l.s.options.Realm(); v != nil && v.Level >= catalog.LevelSafe {
-		if err := l.t.Do(ctx, func(svc *service.Service) { l.floor = l.drawFloor(svc.Machine) }); err != nil || l.floor == 0 {
-			return err
-		}
-		return l.t.Reach(ctx, store.LevelRestore, "new ids after a restore", false)
-	}
-	if slices.ContainsFunc(l.durables, func(d statefile.Durable) bool { return d.Kind.Keyed() }) {
+	} else if keyed && l.t.Cluster.StateHash == "" {
 		if err := l.t.Reach(ctx, store.LevelFork, "recording the last revision of a restore", false); err != nil {
 			l.s.options.Logger.Warn("watchers cannot tell revisions from before this load", "cluster", l.t.Cluster.Name, "err", err)
 		}
 	}
-	return nil
+	return l.t.Reserve(ctx, l.manifest, l.targets, l.floor)
 }
