@@ -70,6 +70,7 @@ func newBatcher(name string, input io.Reader, o Options) *batcher {
 	b := &batcher{name: name, in: portable.NewReader(input, o.Format), sum: sha256.New(), mapName: o.Map}
 	b.ofLost.AllowReserved()
 	b.in.SetSeparator(o.Separator)
+	b.in.SetFileName(name)
 	b.in.SetDialect(o.Dialect)
 	return b
 }

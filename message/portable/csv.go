@@ -94,6 +94,9 @@ func (r *Reader) name(head, row []byte) error {
 	}
 	if r.separator == 0 {
 		c, err := separator(r.withoutTextQuotes(head), r.withoutTextQuotes(row))
+		if r.tabbed {
+			c, err = tabSeparator(r.withoutTextQuotes(head))
+		}
 		if err != nil {
 			return &Error{Line: r.line, Err: err, Try: TrySeparator}
 		}

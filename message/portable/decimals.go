@@ -68,9 +68,16 @@ func (r *Reader) exactLine(line []byte) (at int, err error) {
 	if r.dialect.RoundDecimals {
 		return 0, nil
 	}
-	at, err = exactJSON(line)
-	if err == nil || r.format == Objects {
-		return at, err
+	if r.format == Objects {
+		return exactJSON(line)
+	}
+	return ExactRecord(line)
+}
+
+// ExactRecord returns an error if a field loses digits in a record that [message.FromRecord] accepts, and the position of its number.
+func ExactRecord(line []byte) (at int, err error) {
+	if _, err := exactJSON(line); err == nil {
+		return 0, nil
 	}
 	// The number may be in the body, which stays text.
 	var record struct{ Fields, Typed json.RawMessage }

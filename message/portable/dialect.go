@@ -27,8 +27,8 @@ const (
 	QuotesText    Quotes = "text"    // each line is a row
 )
 
-// Backslashes says what a backslash means in a cell without quotes. If it is empty, the backslash is
-// text, unless it may be an escape of a database.
+// Backslashes says what a backslash means in a cell. If it is empty, the backslash is
+// text, unless the cell has no quotes and it may be an escape of a database.
 type Backslashes string
 
 // The meanings of backslashes.
@@ -128,15 +128,19 @@ var escapes = map[byte]byte{'\\': '\\', 'b': '\b', 'f': '\f', 'n': '\n', 'r': '\
 
 // unescaped returns the text of a cell. It is empty if the cell has no value.
 func (r *Reader) unescaped(c cell) ([]byte, *Error) {
-	if c.quoted || r.dialect.Backslashes == BackslashesText {
+	if r.dialect.Backslashes == BackslashesText || bytes.IndexByte(c.text, '\\') < 0 {
 		return c.text, nil
 	}
-	if bytes.IndexByte(c.text, '\\') < 0 {
+	asked := r.dialect.Backslashes == BackslashesEscape
+	if c.quoted && !asked {
+		return c.text, nil
+	}
+	if c.quoted && string(c.text) == null { // databases quote it to tell it from no value
 		return c.text, nil
 	}
 	text, valid := unescape(c.text)
 	var doubt string
-	switch asked := r.dialect.Backslashes == BackslashesEscape; {
+	switch {
 	case asked && valid:
 		return text, nil
 	case asked:

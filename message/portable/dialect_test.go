@@ -69,6 +69,17 @@ func TestTextWithTwoMeaningsNeedsADialect(t *testing.T) {
 	}
 }
 
+func TestEscapesCountInQuotes(t *testing.T) {
+	escape := Dialect{Backslashes: BackslashesEscape}
+	got, err := readAs(CSV, escape, "a,b,c,d\n"+`"x,\ny","\\","\N",\N`)
+	if want := `{"a":"x,\ny","b":"\\","c":"\\N"}`; got != want {
+		t.Errorf("%s, %v; want %s", got, err, want)
+	}
+	if _, err := readAs(CSV, escape, "a\n"+`"C:\Users"`); err == nil {
+		t.Error("an unknown escape was read")
+	}
+}
+
 func TestTextWithOneMeaningNeedsNoDialect(t *testing.T) {
 	for _, tc := range []struct {
 		format     Format

@@ -32,8 +32,7 @@ func FindFormat(name, file string) (Format, error) {
 	case JSONLines, CSV, Objects, Lines:
 		return f, nil
 	case "":
-		switch strings.ToLower(filepath.Ext(file)) {
-		case ".csv", ".tsv", ".tab":
+		if strings.EqualFold(filepath.Ext(file), ".csv") || namesTabs(file) {
 			return CSV, nil
 		}
 		return JSONLines, nil

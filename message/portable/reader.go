@@ -22,6 +22,7 @@ type Reader struct {
 	dialect   Dialect
 	exported  bool     // the columns are those of an export, so quotes and backslashes mean what a Writer means
 	separator byte     // of cells; 0 until it is known
+	tabbed    bool     // the name of the file says that tabs separate cells
 	spaced    bool     // a space follows each separator, and belongs to no cell
 	head      []byte   // the line with the names of the columns, without its end
 	columns   []column // nil until that line was read
@@ -54,6 +55,9 @@ func NewReader(in io.Reader, f Format) *Reader {
 // SetSeparator sets the character that separates the cells of CSV. Without it, the
 // reader detects the separator.
 func (r *Reader) SetSeparator(c byte) { r.separator = c }
+
+// SetFileName gives the detection of the separator a hint: .tsv and .tab stand for tabs.
+func (r *Reader) SetFileName(name string) { r.tabbed = namesTabs(name) }
 
 // Line returns the numbers of the first and the last line of the last record.
 func (r *Reader) Line() (first, last int) { return r.line, max(r.line, r.next-1) }

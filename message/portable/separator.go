@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"iter"
+	"path/filepath"
 	"strings"
 	"unicode/utf8"
 )
@@ -52,6 +53,26 @@ func separator(head, row []byte) (byte, error) {
 		return 0, fmt.Errorf("cells seem to be separated in the line with the names of the columns, and not in the row below it")
 	}
 	return 0, fmt.Errorf("cells may be separated by any of %q", likely)
+}
+
+// namesTabs reports whether the name of a file says that tabs separate its cells.
+func namesTabs(file string) bool {
+	extension := strings.ToLower(filepath.Ext(file))
+	return extension == ".tsv" || extension == ".tab"
+}
+
+// tabSeparator is separator for such a file. It may have one column, and so no tab.
+func tabSeparator(head []byte) (byte, error) {
+	inHead := countSeparators(head)
+	if inHead[strings.IndexByte(separators, '\t')] > 0 {
+		return '\t', nil
+	}
+	for i, n := range inHead {
+		if n > 0 {
+			return 0, fmt.Errorf("cells may be separated by %q, or by tabs, as the name of the file says", separators[i])
+		}
+	}
+	return '\t', nil
 }
 
 // opensCell reports whether the quote at i begins a cell. Any other quote is text, as in 12" pizza. If

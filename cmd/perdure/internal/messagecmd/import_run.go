@@ -173,6 +173,7 @@ func (r *importing) numbersAsText() (names []string) {
 	defer f.Close() // it was only read
 	in, numeric := portable.NewReader(f, portable.CSV), map[string]bool{}
 	in.SetSeparator(r.options.Separator)
+	in.SetFileName(r.file)
 	in.SetDialect(r.options.Dialect)
 	for range sampledRows {
 		m, err := in.Next()
