@@ -3,6 +3,7 @@ package dataapi
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"regexp"
 	"time"
 
@@ -108,6 +109,8 @@ func startOf(from string) (client.SubscribeOption, error) {
 		return client.FromID(id.(message.ID)), nil
 	}
 	switch at, err := httpjson.ParseTime(raw); {
+	case errors.Is(err, httpjson.ErrLostPlus):
+		return nil, httpjson.Invalid("parameter from: %v", err)
 	case err != nil || from == "0":
 		return nil, httpjson.Invalid("parameter from: %.40q is not new, earliest, the id of a message, or a time with an offset, such as 2026-03-04T10:00:00Z", from)
 	case at.(time.Time).After(time.Unix(0, 0)):

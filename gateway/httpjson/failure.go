@@ -117,7 +117,11 @@ func Describe(err error) *Failure {
 
 // Plain returns the text of an error without codes and the names of packages.
 func Plain(err error) string {
+	answered, _ := errors.AsType[*client.Error](err)
 	return usertext.Plain(err.Error(), func(part string) bool {
+		if answered != nil && part == answered.Reason {
+			return true
+		}
 		_, code := perdurepb.Reason_value["REASON_"+part]
 		return code || part == "UNAVAILABLE" || part == "UNSUPPORTED" || part == "client" || part == "message"
 	})

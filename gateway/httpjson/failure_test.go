@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -18,5 +19,11 @@ func TestTroubleOfTheIssuerIsTemporary(t *testing.T) {
 func TestTemporaryRefusalsOfTheServerAreRetryable(t *testing.T) {
 	if f := Describe(fault.Newf(perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN, "this server is empty")); !f.Retryable || f.Status() != 503 {
 		t.Errorf("%+v has status %d", f, f.Status())
+	}
+}
+
+func TestMessageDoesNotRepeatTheReason(t *testing.T) {
+	if f := Describe(&client.Error{Reason: "REJECTED", Message: "no soup"}); f.Message != "no soup" {
+		t.Errorf("%+v", f)
 	}
 }

@@ -187,10 +187,26 @@ func ParseTime(raw json.RawMessage) (any, error) {
 	if _, other := message.ParseTime(s); problem != other {
 		return nil, fmt.Errorf("%.40q: %s", s, problem)
 	}
+	if problem != "" && lacksPlus(s) {
+		return nil, fmt.Errorf("%.40q: %w", s, ErrLostPlus)
+	}
 	if problem != "" || at.After(time.Unix(0, math.MaxInt64)) {
 		return nil, fmt.Errorf("%.40q is neither a time, such as 2026-03-04T10:00:00Z, nor how long ago, such as 10m", s)
 	}
 	return at, nil
+}
+
+// ErrLostPlus is in the error of [ParseTime] for a time whose offset has a space in place of its sign.
+var ErrLostPlus = errors.New("its offset has no sign; a + in a query stands for a space, so write it as %2B")
+
+// lacksPlus reports whether a text is a time if its last space is a plus.
+func lacksPlus(text string) bool {
+	i := strings.LastIndexByte(text, ' ')
+	if i < 0 {
+		return false
+	}
+	_, problem := message.ParseTimeIn(text[:i]+"+"+text[i+1:], nil)
+	return problem == ""
 }
 
 // List returns the kind of a []T. It refuses an empty list, which package client would take for everything.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/message/portable"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -34,7 +35,7 @@ var Record = Kind{ParseMessage, Schema{
 }}
 
 // ParseMessage reads a message as message.FromRecord does. Its fields may also be a string with their JSON.
-// But deliver_at needs an offset, because the caller's time zone is not known.
+// But deliver_at needs an offset, because the caller's time zone is not known. And a field must not lose digits.
 func ParseMessage(raw json.RawMessage) (any, error) {
 	if m := onlyBody(raw); m != nil {
 		return m, nil
@@ -57,7 +58,7 @@ func ParseMessage(raw json.RawMessage) (any, error) {
 
 func parseRecord(raw json.RawMessage) (*message.Message, error) {
 	if m, err := message.FromRecord(raw); err == nil {
-		return m, nil
+		return m, exactFields(m, raw)
 	}
 	members, err := Members(raw)
 	if err != nil {
@@ -93,9 +94,10 @@ func parseRecord(raw json.RawMessage) (*message.Message, error) {
 		}
 		record = append(append(message.AppendText(record, name), ':'), members[name]...)
 	}
-	m, err := message.FromRecord(append(record, '}'))
+	record = append(record, '}')
+	m, err := message.FromRecord(record)
 	if err == nil {
-		return m, nil
+		return m, exactFields(m, record)
 	}
 	problem := place.ReplaceAllString(Plain(err), "")
 	_, ofFields := message.FromTyped(members["fields"])
@@ -103,6 +105,17 @@ func parseRecord(raw json.RawMessage) (*message.Message, error) {
 		return nil, fmt.Errorf(`%s; any JSON can be published as a body: {"body": {...}}`, problem)
 	}
 	return nil, errors.New(problem)
+}
+
+// exactFields returns an error if a field of m has lost digits of its record.
+func exactFields(m *message.Message, record []byte) error {
+	if len(m.Fields) == 0 {
+		return nil
+	}
+	if _, err := portable.ExactRecord(record); err != nil {
+		return fmt.Errorf("fields: %s", Plain(err))
+	}
+	return nil
 }
 
 // headersAsText puts the numbers and truth values of headers in quotes, as they are written. It leaves all else to the parser of messages.

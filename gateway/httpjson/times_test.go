@@ -2,6 +2,7 @@ package httpjson
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 )
@@ -17,6 +18,16 @@ func TestTimesNeedAnOffset(t *testing.T) {
 			if (err != nil) != refused || refused && !strings.Contains(err.Error(), "no offset") {
 				t.Errorf("%s, way %d: %v", text, i, err)
 			}
+		}
+	}
+}
+
+func TestPlusOfAQueryIsExplained(t *testing.T) {
+	for text, lost := range map[string]bool{
+		`"2030-01-02T15:04:05 02:00"`: true, `"2030-01-02 15:04 0530"`: true, `"2030-01-02 15:04"`: false, `"next week"`: false,
+	} {
+		if _, err := ParseTime(json.RawMessage(text)); errors.Is(err, ErrLostPlus) != lost {
+			t.Errorf("%s: %v", text, err)
 		}
 	}
 }

@@ -99,7 +99,7 @@ var layers = []layer{
 
 	// The APIs over HTTP are clients of their own server. Package embedded gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext",
-		"gateway/amqp/amqpview")},
+		"gateway/amqp/amqpview", "message/portable")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
 	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
