@@ -1,6 +1,7 @@
 package clustercmd
 
 import (
+	"cmp"
 	"context"
 	"encoding/hex"
 	"encoding/json"
@@ -101,21 +102,30 @@ func saveEach(ctx context.Context, c *client.Client, save func(name string) ([]S
 		return nil, err
 	}
 	files := []SavedFile{}
-	var errs []error
-	for _, name := range names {
-		if ctx.Err() != nil {
-			break // the last error has the reason
-		}
+	err = inTurn(ctx, names, func(name string) error {
 		saved, err := save(name)
 		for _, f := range saved {
 			f.Cluster = name
 			files = append(files, f)
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("cluster %s: %w", name, err))
+			return fmt.Errorf("cluster %s: %w", name, err)
 		}
+		return nil
+	})
+	return files, err
+}
+
+// inTurn calls do for each name, even if some calls fail. If ctx ends before the last call, that is an error too.
+func inTurn(ctx context.Context, names []string, do func(name string) error) error {
+	var errs []error
+	for _, name := range names {
+		if ctx.Err() != nil {
+			return cmp.Or(errors.Join(errs...), ctx.Err())
+		}
+		errs = append(errs, do(name))
 	}
-	return files, errors.Join(errs...)
+	return errors.Join(errs...)
 }
 
 func clusterSaveCommand(p *cli.Program) *cobra.Command {

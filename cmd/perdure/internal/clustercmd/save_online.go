@@ -2,7 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"github.com/spf13/cobra"
@@ -45,8 +44,7 @@ func backUpThere(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	meter := NewStateMeter(p, "saved")
 	defer meter.End()
 	files := []SavedFile{}
-	var errs []error
-	for _, service := range services {
+	err := inTurn(ctx, services, func(service string) error {
 		saved, err := c.Admin().SaveCluster(ctx, cluster, client.SaveRequest{Service: service, Stores: o.stores, Online: true, Progress: meter.Of(service)})
 		if err == nil {
 			var file SavedFile
@@ -54,11 +52,9 @@ func backUpThere(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 			files = append(files, file)
 		}
 		if err != nil && service != "" {
-			err = fmt.Errorf("service %s: %w", service, err)
+			return fmt.Errorf("service %s: %w", service, err)
 		}
-		if errs = append(errs, err); ctx.Err() != nil {
-			break
-		}
-	}
-	return files, errors.Join(errs...)
+		return err
+	})
+	return files, err
 }
