@@ -15,6 +15,7 @@ import (
 // another client, stores nothing. It waits for the reply to the first call in place of that call, which ends with
 // ErrOutcomeUnknown if it still waits. The cluster does not store replies. So the repeat gets none if an earlier call has
 // got it, or if the replier has given up: it waits for a repeat as for a requester that has lost its connection.
+// The same holds for a rejection. A corrected request needs a new key.
 //
 // A repeat cannot renew the time to live of the request. So that time is PublishKeyWindow, unless m has a shorter one.
 // Each call has a stream of its own, and costs more than Request.

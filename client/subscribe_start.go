@@ -17,10 +17,12 @@ type StartOption struct {
 	id       message.ID
 	time     time.Time
 	earliest bool
+	noID     bool // FromID has got 0
 }
 
 // FromID begins with the message of that id. If no message has had the id, or if it was purged, the next one counts.
-func FromID(id message.ID) StartOption { return StartOption{id: id} }
+// Ids begin with 1. The id 0 gives ErrInvalidArgument, because it may stand for one that is not known.
+func FromID(id message.ID) StartOption { return StartOption{id: id, noID: id == 0} }
 
 // FromTime begins with the first message that was stored at or after t, by the clock of the
 // cluster.
@@ -32,10 +34,20 @@ func FromEarliest() StartOption { return StartOption{id: 1, earliest: true} }
 // FromNew lets a durable that Subscribe creates begin with messages that are published from then
 // on. This is the default.
 func FromNew() SubscribeOption {
-	return subscribeOption(func(c *subscribeConfig) { c.from = nil })
+	return subscribeOption(func(c *subscribeConfig) { c.from, c.badStart = nil, nil })
+}
+
+func (o StartOption) check() error {
+	if o.noID {
+		return refusal(ErrInvalidArgument, nil, "0 is not the id of a message; to begin with the first one that the store has, use FromEarliest")
+	}
+	return nil
 }
 
 func (o StartOption) applyBrowse(c *browseConfig) {
+	if err := o.check(); err != nil {
+		c.errs = append(c.errs, err)
+	}
 	if o.earliest {
 		c.request.FromId = 0
 		return
@@ -47,7 +59,7 @@ func (o StartOption) applyBrowse(c *browseConfig) {
 	c.request.FromStamp = o.stamp()
 }
 
-func (o StartOption) applySubscribe(c *subscribeConfig) { c.from = o.position() }
+func (o StartOption) applySubscribe(c *subscribeConfig) { c.from, c.badStart = o.position(), o.check() }
 
 func (o StartOption) position() *perdurepb.From {
 	return &perdurepb.From{Id: uint64(o.id), Time: o.stamp(), Exact: !o.earliest}

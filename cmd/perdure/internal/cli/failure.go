@@ -219,7 +219,7 @@ func Describe(err error) ErrorView {
 	if errors.Is(err, client.ErrOutcomeUnknown) {
 		c.Reason, c.Cause, c.Durable = "OUTCOME_UNKNOWN", "", ""
 	}
-	c.Message = plainText(c.Message)
+	c.Message = plainText(c.Message, c.Reason)
 	return c
 }
 
@@ -247,10 +247,10 @@ func withoutLeader(cmd *cobra.Command, reason string) string {
 
 // plainText removes names of packages and codes from an error text, because they mean nothing to
 // people. The reason is shown separately.
-func plainText(text string) string {
+func plainText(text, reason string) string {
 	return usertext.Plain(text, func(part string) bool {
 		_, code := perdurepb.Reason_value["REASON_"+part]
-		return code || slices.Contains(ownReasons, part) || part == "client" || part == "message"
+		return code || slices.Contains(ownReasons, part) || part == reason || part == "client" || part == "message"
 	})
 }
 

@@ -23,6 +23,7 @@ func TestDescribe(t *testing.T) {
 			"STORE_FULL", `publisher to "x": publish: store s: it is full`},
 		{errors.Join(client.ErrOutcomeUnknown, fmt.Errorf("client: gave up (5s): %w", errors.New(`UNAVAILABLE: client: UNAVAILABLE: server h:1: connection error: desc = "transport: Error while dialing: dial tcp 127.0.0.1:1: connect: connection refused"`))),
 			"OUTCOME_UNKNOWN", "the outcome is unknown; gave up (5s): server h:1: connection refused"},
+		{fmt.Errorf("client: request: %w", &client.Error{Reason: "REJECTED", Message: "no soup"}), "REJECTED", "request: no soup"},
 		{context.DeadlineExceeded, "TIMEOUT", "context deadline exceeded"},
 		{context.Canceled, "INTERRUPTED", "interrupted"},
 		{fmt.Errorf("client: save cluster: %w: %w", context.Canceled, &client.Error{Reason: "NO_LEADER", Message: "nobody leads"}), "INTERRUPTED", "save cluster: context canceled: nobody leads"},

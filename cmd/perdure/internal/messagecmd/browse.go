@@ -142,6 +142,9 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 		if err != nil {
 			return nil, cli.Usagef(cmd, "--from-id %q: it must be an id, as perdure browse prints it", from)
 		}
+		if id == 0 {
+			return nil, cli.Usagef(cmd, "--from-id %s: ids begin with 1; %s", from, toBeginFirst(cmd))
+		}
 		list = append(list, client.FromID(id))
 	}
 	if since != "" {
@@ -152,6 +155,14 @@ func startsOf(cmd *cobra.Command, from, since string, now time.Time) (list []cli
 		list = append(list, client.FromTime(at))
 	}
 	return list, nil
+}
+
+// toBeginFirst says how a command begins with the first message that the store has.
+func toBeginFirst(cmd *cobra.Command) string {
+	if cmd.Flags().Lookup("earliest") == nil {
+		return "omit the flag to begin with the first message"
+	}
+	return "give --earliest to begin with the first retained message"
 }
 
 // printHints points to what the user of --match and --subject probably means. found says whether a message has matched. told

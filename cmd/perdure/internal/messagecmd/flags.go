@@ -71,6 +71,17 @@ func (f *startFlags) parse(cmd *cobra.Command) ([]client.StartOption, error) {
 	return starts, err
 }
 
+// onward returns the words that follow "no message" for this start.
+func (f *startFlags) onward() string {
+	switch {
+	case f.since != "":
+		return " from that time on"
+	case f.id != "":
+		return " from that id on"
+	}
+	return ""
+}
+
 func needsOneStart(cmd *cobra.Command) error {
 	return cli.Usagef(cmd, "say where to begin, with one of --earliest, --from-time and --from-id")
 }

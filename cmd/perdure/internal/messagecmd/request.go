@@ -36,7 +36,8 @@ func RequestCommand(p *cli.Program) *cobra.Command {
 			"The BODY - stands for all of standard input.\n\n" +
 			"With --subject there is no ENDPOINT: the request goes to the endpoint that has the subject.\n\n" +
 			"If no reply comes, a subscriber may have processed the request all the same. A repeat with the same\n" +
-			"--publish-key stores nothing, and waits for the reply to the first request.",
+			"--publish-key stores nothing, and waits for the reply to the first request. Replies and rejections\n" +
+			"are not stored, so if the first call has got one, the repeat ends at its timeout.",
 		Example: "  perdure request prices pizza\n" +
 			"  perdure request --subject prices.eu pizza --field count:int64=2 -o json\n" +
 			"  perdure request payments 'pay 100' --publish-key salary-17 --timeout 1m",

@@ -37,8 +37,9 @@ func durableRewindCommand(p *cli.Program) *cobra.Command {
 		if output == cli.FormatJSON {
 			return showDurable(ctx, p, a, args[0], args[1], output)
 		}
-		if first == math.MaxUint64 { // the server has found no message from that time on
-			_, err = fmt.Fprintf(p.Stdout, "durable %s has nothing to deliver again: store %s retains no message from that time on\n", cli.Cell(args[1]), cli.Cell(args[0]))
+		if first == math.MaxUint64 { // the server has found no message from there on
+			_, err = fmt.Fprintf(p.Stdout, "durable %s has nothing to deliver again: store %s retains no message%s\n",
+				cli.Cell(args[1]), cli.Cell(args[0]), start.onward())
 			return err
 		}
 		_, err = fmt.Fprintf(p.Stdout, "durable %s delivers again from message %v on\n", cli.Cell(args[1]), first)

@@ -70,7 +70,7 @@ func SubCommand(p *cli.Program) *cobra.Command {
 			"The command ends with Ctrl-C, after --count messages, or when no message has arrived for\n" +
 			"--idle-timeout. It takes a standard durable over from its subscriber, unless you give --standby.\n" +
 			"It fails if it is interrupted before --count or --idle-timeout is reached, and if it was idle only\n" +
-			"because no server answers, the durable is paused or its cluster is suspended.\n\n" +
+			"because it stands by, no server answers, the durable is paused or its cluster is suspended.\n\n" +
 			"Messages are acknowledged only with --ack. Without it, the command holds them, and says what\n" +
 			"that causes. After --count or --idle-timeout their deliveries fail, so they can become dead\n" +
 			"letters. After Ctrl-C, if the reader of the output leaves, or if a failure could delete a message,\n" +

@@ -20,6 +20,9 @@ type level struct {
 	*client.Subscription
 	held *holding
 	note string // begins its notes on standard error
+
+	takesTurns bool // it may have to stand by
+	stoodBy    bool // it was not active when the command last looked
 }
 
 // levels are the subscriptions of the command, the most urgent one first. Most commands have one.
@@ -52,7 +55,7 @@ func (o *subOptions) openLevels(ctx context.Context, p *cli.Program, c *client.C
 	}
 	s, err := o.open(ctx, p, c, endpoint, options...)
 	if err == nil {
-		return levels{{Subscription: s, note: "perdure: "}}, nil
+		return levels{{Subscription: s, note: "perdure: ", takesTurns: o.standby || o.group != "", stoodBy: !s.Active()}}, nil
 	}
 	missing := errors.Is(err, client.ErrNoSuchDurable) || errors.Is(err, client.ErrPermissionDenied) || errors.Is(err, client.ErrInvalidName)
 	if len(names) == 1 || !missing || errors.Is(err, client.ErrUnsupported) {
@@ -192,20 +195,26 @@ const slowAnswer = 250 * time.Millisecond
 func (ls levels) drained(ctx context.Context, a *client.Admin, timeout time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	for _, l := range ls {
+	for i, l := range ls {
 		asked := time.Now()
 		d, err := a.Durable(ctx, l.Store(), l.Durable())
-		if errors.Is(err, client.ErrPermissionDenied) {
-			continue // a server has answered
-		}
-		if err != nil {
+		denied := errors.Is(err, client.ErrPermissionDenied) // a server has answered
+		if err != nil && !denied {
 			return false, fmt.Errorf("no message has arrived, and it is not known whether durable %s has any: %w", cli.Cell(l.Durable()), err)
 		}
-		if keyed(l.Subscription) {
+		if l.takesTurns && !l.Active() {
+			return false, cli.Failuref(cli.ReasonTimeout, "the command is not the active subscriber at the end of --idle-timeout, so durable %s may have messages",
+				cli.Cell(l.Durable()))
+		}
+		if l.stoodBy { // its turn may have begun just now
+			ls[i].stoodBy = false
+			return false, nil
+		}
+		if denied || keyed(l.Subscription) {
 			continue
 		}
 		backlog := d.Pending > uint64(len(l.held.messages))+d.Delayed+d.Leaving || d.ReplayLeft > 0
-		reconnects := d.Subscribers == 0 && l.Active()
+		reconnects := d.Subscribers == 0
 		switch pending := cli.CountOf(d.Pending, "message"); {
 		case !backlog:
 		case d.Suspended:

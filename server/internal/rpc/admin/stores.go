@@ -323,10 +323,10 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 	return &perdurepb.RewindDurableResponse{FromId: uint64(r.First)}, nil
 }
 
-// retainedFrom returns the first retained message at or above an id. It returns the id itself if the
-// store retains no such message, or if the group does not answer.
+// retainedFrom returns the first retained message at or above an id. It returns the highest id if the
+// store retains no such message, and the id itself if the group does not answer.
 func retainedFrom(ctx context.Context, t *route.Target, from message.ID) message.ID {
-	first := from
+	first := ^message.ID(0)
 	if err := t.Do(ctx, func(svc *service.Service) {
 		if all, ok := svc.Durable(store.RetainedBy(t.Store.ID)); ok {
 			if id, _, ok := all.Pending().NextRun(from); ok {
