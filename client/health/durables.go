@@ -1,7 +1,6 @@
 package health
 
 import (
-	"context"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -69,39 +68,10 @@ func awaitsSubscribers(d *client.DurableStatus) bool {
 // Unread reports whether a durable has the state [NoSubscriber], unless its cluster is suspended.
 func Unread(d *client.DurableStatus) bool { return BacklogOf(d, false).State() == NoSubscriber }
 
-// Backlogs has what a [client.DurableInfo] lacks for a judgement: suspensions, and how long messages have been due.
-type Backlogs struct {
-	suspended map[string]bool // by cluster
-	ages      map[durableName]time.Duration
-}
-
-type durableName struct{ store, durable string }
-
-// AskBacklogs asks the leaders about all durables that have messages.
-func AskBacklogs(ctx context.Context, a *client.Admin) (*Backlogs, error) {
-	s, err := a.BriefStatus(ctx, true)
-	if err != nil {
-		return nil, err
-	}
-	all := &Backlogs{suspended: map[string]bool{}, ages: map[durableName]time.Duration{}}
-	for _, c := range s.Clusters {
-		all.suspended[c.Name] = c.Suspended
-		for _, st := range c.Stores {
-			for _, d := range st.Durables {
-				all.ages[durableName{st.Name, d.Name}] = d.OldestDueAge
-			}
-		}
-	}
-	return all, nil
-}
-
-// Of returns the facts about a durable.
-func (all *Backlogs) Of(d *client.DurableInfo) Backlog {
-	status := client.DurableStatus{
+// BacklogOfInfo returns the facts about a durable that [client.Admin.Durable] or [client.Admin.Durables] has described.
+func BacklogOfInfo(d *client.DurableInfo) Backlog {
+	return BacklogOf(&client.DurableStatus{
 		Name: d.Name, Type: d.Type, Paused: d.Paused, Subscribers: d.Subscribers, Pending: d.Pending, Unacked: d.Unacked, Delayed: d.Delayed,
-	}
-	if d.Pending > d.Delayed { // the two answers are from different moments
-		status.OldestDueAge = all.ages[durableName{d.Store, d.Name}]
-	}
-	return BacklogOf(&status, all.suspended[d.Cluster])
+		OldestDueAge: d.OldestDueAge,
+	}, d.Suspended)
 }

@@ -174,36 +174,28 @@ var durableOrders = orders[*client.DurableInfo]{
 	"subscribers": by(func(d *client.DurableInfo) uint64 { return d.Subscribers }),
 }
 
-// judgedDurable is a durable of one store. It has a state and an age only with the parameter detail, because they take a call to every server.
-type judgedDurable struct {
-	*client.DurableInfo
-	State        health.State  `json:"state,omitempty"`
+// verdict is what the API adds to the description of a durable.
+type verdict struct {
+	State        health.State  `json:"state"`
 	OldestDueAge time.Duration `json:"oldest_due_age,omitempty"`
 }
 
-// judged adds the details to durables, if the request asks for them.
-func (c *call) judged(ctx context.Context, durables ...*client.DurableInfo) ([]judgedDurable, error) {
-	rows := make([]judgedDurable, len(durables))
-	for i, d := range durables {
-		rows[i].DurableInfo = d
-	}
-	if !c.Flag("detail") {
-		return rows, nil
-	}
-	backlogs, err := health.AskBacklogs(ctx, c.admin)
-	if err != nil {
-		return nil, err
-	}
-	for i, d := range durables {
-		b := backlogs.Of(d)
-		rows[i].State = b.State()
-		rows[i].OldestDueAge = b.Age
-	}
-	return rows, nil
+func verdictOn(d *client.DurableInfo) verdict {
+	b := health.BacklogOfInfo(d)
+	return verdict{b.State(), b.Age}
 }
 
+// listedDurable is a durable in the list of one store.
+type listedDurable struct {
+	*client.DurableInfo
+	verdict
+}
+
+// SchemaName tells package openapi the name by which generated programs know the type.
+func (listedDurable) SchemaName() string { return "client.DurableInfo" }
+
 type durableList struct {
-	Durables []judgedDurable `json:"durables"`
+	Durables []listedDurable `json:"durables"`
 	Total    int             `json:"total"`
 }
 
@@ -227,8 +219,11 @@ func listDurables(ctx context.Context, c *call) (*durableList, error) {
 		}
 	}
 	slices.SortFunc(list, order)
-	rows, err := c.judged(ctx, pageOf(c, list)...)
-	return &durableList{rows, len(list)}, err
+	rows := []listedDurable{}
+	for _, d := range pageOf(c, list) {
+		rows = append(rows, listedDurable{d, verdictOn(d)})
+	}
+	return &durableList{rows, len(list)}, nil
 }
 
 // durableRow is a durable in the list of the whole realm.

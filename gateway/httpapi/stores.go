@@ -38,7 +38,8 @@ func purgeStore(ctx context.Context, c *call) (*purgeCount, error) {
 }
 
 type shownDurable struct {
-	judgedDurable
+	*client.DurableInfo
+	verdict
 	Rules    map[string]any `json:"rules,omitzero"`
 	OwnRules map[string]any `json:"own_rules,omitempty"`
 	TTL      time.Duration  `json:"ttl,omitempty"`
@@ -58,11 +59,7 @@ func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
 		}
 	}
 	delete(rules, "durable_ttl") // ttl has it
-	judged, err := c.judged(ctx, d)
-	if err != nil {
-		return nil, err
-	}
-	return &shownDurable{judged[0], rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
+	return &shownDurable{d, verdictOn(d), rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
 }
 
 // rulesByKey reads the rules that a leader has sent. It returns nil for "".

@@ -17,6 +17,9 @@ import (
 // standIn is a type that writes the JSON of another one, such as httpjson.Encoded.
 type standIn interface{ StandsFor() reflect.Type }
 
+// named is a struct that chooses the name of its schema.
+type named interface{ SchemaName() string }
+
 // fixed has the types whose Go kind does not say enough.
 var fixed = map[reflect.Type]httpjson.Schema{
 	reflect.TypeFor[time.Time]():       {"type": "string", "format": "date-time"},
@@ -69,7 +72,7 @@ func (b *builder) schemaOf(t reflect.Type) httpjson.Schema {
 func exported(t reflect.Type) bool { return t.Name() != "" && unicode.IsUpper(rune(t.Name()[0])) }
 
 // reference adds the schema of a named struct to the document, and refers to it. An exported struct has the
-// name that go doc takes, such as client.Status.
+// name that go doc takes, such as client.Status, unless it is [named].
 func (b *builder) reference(t reflect.Type) httpjson.Schema {
 	name := capitalized(t.Name())
 	if name == "" {
@@ -77,6 +80,9 @@ func (b *builder) reference(t reflect.Type) httpjson.Schema {
 	}
 	if exported(t) {
 		name = t.String()
+	}
+	if n, ok := reflect.New(t).Interface().(named); ok {
+		name = n.SchemaName()
 	}
 	switch known := b.types[name]; known {
 	case nil:

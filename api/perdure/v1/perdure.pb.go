@@ -12356,10 +12356,11 @@ type DurableInfo struct {
 	OwnRules      string   `protobuf:"bytes,73,opt,name=own_rules,json=ownRules,proto3" json:"own_rules,omitempty"` // those that a program has given; "" if there are none
 	Failed        uint64   `protobuf:"varint,74,opt,name=failed,proto3" json:"failed,omitempty"`                    // as in DurableStatus, as is the next
 	FailedWhy     string   `protobuf:"bytes,75,opt,name=failed_why,json=failedWhy,proto3" json:"failed_why,omitempty"`
-	FirstStamp    int64    `protobuf:"varint,76,opt,name=first_stamp,json=firstStamp,proto3" json:"first_stamp,omitempty"`       // when the first pending message was stored, in Unix nanoseconds; 0 if there is none
-	ReplayLeft    uint64   `protobuf:"varint,79,opt,name=replay_left,json=replayLeft,proto3" json:"replay_left,omitempty"`       // retained messages that a replay has still to compare with the matcher; 0: no replay is under way
-	Suspended     bool     `protobuf:"varint,80,opt,name=suspended,proto3" json:"suspended,omitempty"`                           // its cluster is
-	FirstExpires  bool     `protobuf:"varint,77,opt,name=first_expires,json=firstExpires,proto3" json:"first_expires,omitempty"` // that message has a time to live of its own
+	FirstStamp    int64    `protobuf:"varint,76,opt,name=first_stamp,json=firstStamp,proto3" json:"first_stamp,omitempty"`         // when the first pending message was stored, in Unix nanoseconds; 0 if there is none
+	ReplayLeft    uint64   `protobuf:"varint,79,opt,name=replay_left,json=replayLeft,proto3" json:"replay_left,omitempty"`         // retained messages that a replay has still to compare with the matcher; 0: no replay is under way
+	Suspended     bool     `protobuf:"varint,80,opt,name=suspended,proto3" json:"suspended,omitempty"`                             // its cluster is
+	FirstExpires  bool     `protobuf:"varint,77,opt,name=first_expires,json=firstExpires,proto3" json:"first_expires,omitempty"`   // that message has a time to live of its own
+	OldestDueAge  int64    `protobuf:"varint,81,opt,name=oldest_due_age,json=oldestDueAge,proto3" json:"oldest_due_age,omitempty"` // as in Flow
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -12623,6 +12624,13 @@ func (x *DurableInfo) GetFirstExpires() bool {
 		return x.FirstExpires
 	}
 	return false
+}
+
+func (x *DurableInfo) GetOldestDueAge() int64 {
+	if x != nil {
+		return x.OldestDueAge
+	}
+	return 0
 }
 
 type ChangeDurableRequest struct {
@@ -20886,7 +20894,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\bdurables\x18\x01 \x03(\v2\x17.perdure.v1.DurableInfoR\bdurables\x12\x12\n" +
 	"\x04next\x18\x02 \x01(\tR\x04next\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x04R\x05total\x12*\n" +
-	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xbc\b\n" +
+	"\x06glance\x18\x04 \x01(\v2\x12.perdure.v1.GlanceR\x06glance\"\xe2\b\n" +
 	"\vDurableInfo\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\x12\x12\n" +
@@ -20928,7 +20936,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\vreplay_left\x18O \x01(\x04R\n" +
 	"replayLeft\x12\x1c\n" +
 	"\tsuspended\x18P \x01(\bR\tsuspended\x12#\n" +
-	"\rfirst_expires\x18M \x01(\bR\ffirstExpires\x1a:\n" +
+	"\rfirst_expires\x18M \x01(\bR\ffirstExpires\x12$\n" +
+	"\x0eoldest_due_age\x18Q \x01(\x03R\foldestDueAge\x1a:\n" +
 	"\fDroppedEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x04R\x05value:\x028\x01\"\xbb\x01\n" +

@@ -51,7 +51,8 @@ type DurableView struct {
 	OwnRules map[string]any `json:"own_rules,omitempty"`
 }
 
-func durableView(d *client.DurableInfo, b health.Backlog) DurableView {
+func durableView(d *client.DurableInfo) DurableView {
+	b := health.BacklogOfInfo(d)
 	return DurableView{DurableInfo: *d, State: b.State(), OldestDue: b.Age.Seconds(), TTL: d.TTL.Seconds(), Expires: d.Expires.Seconds()}
 }
 
@@ -85,10 +86,6 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				stores = append(stores, s.Name)
 			}
 		}
-		backlogs, err := health.AskBacklogs(ctx, a)
-		if err != nil {
-			return err
-		}
 		list := []DurableView{}
 		for _, store := range stores {
 			for d, err := range a.Durables(ctx, store, *prefix) {
@@ -98,7 +95,7 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				list = append(list, durableView(&d, backlogs.Of(&d)))
+				list = append(list, durableView(&d))
 			}
 		}
 		return printPart(p, output, map[string]any{"durables": list}, missing, func(w io.Writer) {
@@ -140,11 +137,7 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	if err != nil {
 		return err
 	}
-	backlogs, err := health.AskBacklogs(ctx, a)
-	if err != nil {
-		return err
-	}
-	view := durableView(d, backlogs.Of(d))
+	view := durableView(d)
 	view.OwnRules = ruleSetOf(d.OwnRules)
 	var rules []field
 	if r, err := rulesOf(ctx, a, d); err != nil {

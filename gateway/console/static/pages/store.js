@@ -16,7 +16,7 @@ import {badge, banner, card, empty, heading, tiles} from '../parts/widgets.js';
 export function storePage({parameters, live}) {
   const {name = ''} = parameters;
   const store = live(() => api.peek(api.path`/stores/${name}`), 2000);
-  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25, more: {inner: isInner(name), detail: true}});
+  const durables = new Listing({parameters, live}, api.path`/stores/${name}/durables`, {limit: 25, more: {inner: isInner(name)}});
   const samples = watch(live, {store: name});
 
   function durablesCard(data) {

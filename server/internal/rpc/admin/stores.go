@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -103,12 +104,12 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 	}
 	if m.GetName() != "" {
 		r := &perdurepb.ListDurablesResponse{Total: 1}
-		err := onDurable(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable) {
+		err := onDurableAt(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable, now cluster.Now) {
 			if m.GetGlance() {
 				r.Glance = adm.Virtual.QueueState(t, svc, d.ID())
 			}
 			if r.Glance == nil {
-				r.Durables = append(r.Durables, durableDetails(ctx, t, svc, d))
+				r.Durables = append(r.Durables, durableDetails(ctx, t, svc, d, now))
 			}
 		})
 		if err != nil {
@@ -142,10 +143,10 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 		names = names[:most]
 		r.Next = names[most-1]
 	}
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.DoAt(ctx, func(svc *service.Service, now cluster.Now) {
 		for _, name := range names {
 			if d, ok := svc.DurableByName(t.Store.ID, name); ok {
-				r.Durables = append(r.Durables, durableInfo(ctx, t, svc, d))
+				r.Durables = append(r.Durables, durableInfo(ctx, t, svc, d, now))
 			}
 		}
 	})
@@ -157,12 +158,17 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 
 // onDurable calls f in a turn of the group with a durable of the store.
 func onDurable(ctx context.Context, t *route.Target, name string, f func(*service.Service, store.Durable)) error {
+	return onDurableAt(ctx, t, name, func(svc *service.Service, d store.Durable, _ cluster.Now) { f(svc, d) })
+}
+
+// onDurableAt is onDurable for a function that needs the time of the turn.
+func onDurableAt(ctx context.Context, t *route.Target, name string, f func(*service.Service, store.Durable, cluster.Now)) error {
 	found := false
 	var names []string
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.DoAt(ctx, func(svc *service.Service, now cluster.Now) {
 		d, ok := svc.DurableByName(t.Store.ID, name)
 		if found = ok && !d.Internal(); found {
-			f(svc, d)
+			f(svc, d, now)
 			return
 		}
 		svc.Durables(t.Store.ID, func(d store.Durable) bool {
@@ -179,11 +185,14 @@ func onDurable(ctx context.Context, t *route.Target, name string, f func(*servic
 }
 
 // durableInfo describes a durable, in a turn of the group.
-func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
 	unacked, subscribers := svc.Unacked(d.ID())
 	p := t.Describe(svc, d)
 	p.Cluster, p.Unacked, p.Subscribers = t.Cluster.Name, unacked, subscribers
-	p.FirstId, p.Matched, p.Acked, p.Delayed = uint64(d.Pending().Floor()), d.Matched(), d.Acked(), d.Backlog().Delayed
+	st, _ := svc.Store(d.Store()) // a durable has one
+	flow := svc.FlowOf(st, d, now)
+	p.FirstId, p.Matched, p.Acked, p.Delayed = uint64(d.Pending().Floor()), d.Matched(), d.Acked(), flow.Delayed
+	p.OldestDueAge = flow.OldestDue
 	stuck := svc.Stuck(d.ID())
 	p.StuckKeys = translate.Stuck(stuck)
 	if stuck.Keys > 0 && guard.MayRead(ctx, t.Store.Name, d.Name()) {
@@ -202,8 +211,8 @@ func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d s
 }
 
 // durableDetails is durableInfo with what costs more.
-func durableDetails(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
-	p := durableInfo(ctx, t, svc, d)
+func durableDetails(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
+	p := durableInfo(ctx, t, svc, d, now)
 	p.Bytes, p.Suspects = svc.Size(d), svc.Suspects(d.ID())
 	if ttl := d.Rules().GetDurableTtl(); ttl > 0 && d.Dynamic() {
 		unused := d.Unused(svc.Machine)

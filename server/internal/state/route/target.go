@@ -39,12 +39,17 @@ func (fd *Finder) TargetOf(c *catalog.ClusterView, h *hosted.Service) *Target {
 // Do runs f on the loop of the service's group. It returns an error instead if the target's store is
 // in another part now, or is not here yet.
 func (t *Target) Do(ctx context.Context, f func(*service.Service)) error {
+	return t.DoAt(ctx, func(svc *service.Service, _ cluster.Now) { f(svc) })
+}
+
+// DoAt is Do for a function that needs the time of the turn.
+func (t *Target) DoAt(ctx context.Context, f func(*service.Service, cluster.Now)) error {
 	ctx, stop := t.whileFit(ctx)
 	defer stop()
 	var absent *fault.Fault
-	err := t.Service.Group.Do(ctx, func(cluster.Now) {
+	err := t.Service.Group.Do(ctx, func(now cluster.Now) {
 		if absent = t.absent(t.Service.Machine); absent == nil {
-			f(t.Service.Machine)
+			f(t.Service.Machine, now)
 		}
 	})
 	if err == nil && absent != nil {
