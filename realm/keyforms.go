@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
 
@@ -57,7 +58,7 @@ var (
 
 	optionalText     = optional(decoder.text, quote)
 	optionalFlag     = optional(decoder.truth, plain)
-	optionalDuration = optional(decoder.duration, plain)
+	optionalDuration = scalar(decoder.duration, unlessZero(time.Duration.String), unlessZero(usertext.Duration))
 	optionalCount    = optional(decoder.count, plain)
 	optionalSize     = optional(sizeFrom(0), FormatSize)
 
@@ -71,7 +72,7 @@ var (
 	textsForm     = textList(decoder.texts)
 	oneOrMoreForm = textList(decoder.oneOrMore)
 	subjectsForm  = oneOrMoreForm.since("subjects")
-	backoffForm   = required(itemsOf(decoder.duration), inBrackets(plain[time.Duration]))
+	backoffForm   = scalar(itemsOf(decoder.duration), inBrackets(time.Duration.String), inBrackets(usertext.Duration))
 	windowsForm   = scalar(itemsOf(decoder.window), asItems(Window.String), spaced).since("read_write")
 	grantsForm    = shownWhole(listOf(grantKeys, grantKeys.inBraces), spaced)
 )

@@ -100,7 +100,8 @@ var storeKeys = keyTable[Store]{
 	keyOf("templates", listOf(templateKeys, templateKeys.inBraces), func(s *Store) *[]Template { return &s.Templates }),
 }
 
-var retentionForm = required(retentionKeys.read, Retention.String).destroying("messages that it no longer covers and no durable wants", Retention.cuts)
+var retentionForm = scalar(retentionKeys.read, Retention.String, Retention.shown).
+	destroying("messages that it no longer covers and no durable wants", Retention.cuts)
 
 func retentionDiscards(u *usage, key string, r *Retention) bool {
 	return r.Refuse || r.Any() && u.source.has(join(u.path(key), "discard"))

@@ -2,7 +2,10 @@ package realm
 
 import (
 	"cmp"
+	"strings"
 	"time"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // Rules say which messages a durable keeps, and how they are redelivered. A rule that is zero does
@@ -115,4 +118,9 @@ func (r Retention) String() string {
 		return ""
 	}
 	return retentionKeys.inBraces(&r)
+}
+
+// shown is the value in a plan. It has days, which the canonical document has not.
+func (r Retention) shown() string {
+	return strings.Replace(r.String(), r.Time.String(), usertext.Duration(r.Time), 1)
 }

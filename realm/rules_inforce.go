@@ -4,6 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"strings"
+	"time"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // RulesOf returns the rules of a durable: those of its entry in the definition or, if it is dynamic, those that
@@ -63,7 +66,7 @@ func (r *Rules) list(oldest bool) []Rule {
 	add(r.KeyOrder, "key_order", true)
 	add(r.Priorities > 0, "priorities", r.Priorities)
 	add(r.Priority != "", "priority", r.Priority)
-	add(r.MessageTTL > 0, "message_ttl", r.MessageTTL.String())
+	add(r.MessageTTL > 0, "message_ttl", ruleAge(r.MessageTTL))
 	add(r.MessageLimit > 0, "message_limit", r.MessageLimit)
 	add(r.ByteLimit > 0, "byte_limit", ruleSize(r.ByteLimit))
 	add(oldest || r.DiscardNewest || r.DiscardRefuse, "discard", discardWord(*r))
@@ -80,6 +83,14 @@ func (r *Rules) list(oldest bool) []Rule {
 	add(r.DurableTTL > 0, durableTTL, r.DurableTTL.String())
 	return list
 }
+
+// ruleAge may have days in text, and is a duration of Go in JSON.
+type ruleAge time.Duration
+
+func (d ruleAge) String() string { return usertext.Duration(time.Duration(d)) }
+
+// MarshalText implements [encoding.TextMarshaler].
+func (d ruleAge) MarshalText() ([]byte, error) { return []byte(time.Duration(d).String()), nil }
 
 // ruleSize has a unit in text, and is a number of bytes in JSON.
 type ruleSize int64

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // The rules of a template lie under those of a listed durable that names it, and under those that a program gives.
@@ -148,7 +150,7 @@ func (t *Template) allowed() string {
 
 // bounds checks that own rules stay within the limits of their template.
 func (c checker) bounds(t *Template, own *Rules) {
-	duration := func(n int64) string { return time.Duration(n).String() }
+	duration := func(n int64) string { return usertext.Duration(time.Duration(n)) }
 	for _, b := range []struct {
 		key         string
 		value, most int64

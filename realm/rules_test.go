@@ -41,11 +41,11 @@ func TestRulesThatDelete(t *testing.T) {
 		{"message_limit: 100, ", "", realm.Change{Path: store + ".durables[work]", Detail: "message_limit: 100 -> none"}, 0},
 		{"message_ttl: 1h", "message_ttl: 1m", realm.Change{Path: store + ".durables[work]", Detail: "message_ttl: 1h0m0s -> 1m0s (deletes pending messages that are older)", Destroys: true}, 0},
 		{"type: shared", "type: shared, key_order: true, key: customer", realm.Change{Path: store + ".durables[work]", Detail: "key: none -> customer, key_order: none -> true"}, 0},
-		{"durable_ttl: 24h", "durable_ttl: 1h", realm.Change{Path: store + ".templates[feed]", Detail: "durable_ttl: 24h0m0s -> 1h0m0s (deletes durables that were unused for longer)", Destroys: true}, 0},
+		{"durable_ttl: 24h", "durable_ttl: 1h", realm.Change{Path: store + ".templates[feed]", Detail: "durable_ttl: 1d -> 1h0m0s (deletes durables that were unused for longer)", Destroys: true}, 0},
 		{"byte_limit: 1MiB", "byte_limit: 1KiB", realm.Change{Path: store + ".templates[feed]", Detail: "byte_limit: 1MiB -> 1KiB (deletes pending messages beyond it)", Destroys: true}, 0},
-		{"{time: 24h}", "{time: 48h}", realm.Change{Path: store, Detail: "retention: {time: 24h0m0s} -> {time: 48h0m0s}"}, 0},
-		{"{time: 24h}", "{time: 24h, messages: 5}", realm.Change{Path: store, Detail: "retention: {time: 24h0m0s} -> {time: 24h0m0s, messages: 5} (deletes messages that it no longer covers and no durable wants)", Destroys: true}, 0},
-		{"        retention: {time: 24h}\n", "", realm.Change{Path: store, Detail: "retention: {time: 24h0m0s} -> none (deletes messages that it no longer covers and no durable wants)", Destroys: true}, 0},
+		{"{time: 24h}", "{time: 48h}", realm.Change{Path: store, Detail: "retention: {time: 1d} -> {time: 2d}"}, 0},
+		{"{time: 24h}", "{time: 24h, messages: 5}", realm.Change{Path: store, Detail: "retention: {time: 1d} -> {time: 1d, messages: 5} (deletes messages that it no longer covers and no durable wants)", Destroys: true}, 0},
+		{"        retention: {time: 24h}\n", "", realm.Change{Path: store, Detail: "retention: {time: 1d} -> none (deletes messages that it no longer covers and no durable wants)", Destroys: true}, 0},
 	} {
 		old, next := parse(t, ruled), parse(t, edit(t, ruled, tc.old, tc.new))
 		tc.want.Action = realm.Update

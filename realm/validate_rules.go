@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/perdure/perdure/internal/usertext"
 )
 
 // Limits of rules and of a retention.
@@ -111,7 +113,7 @@ func (c checker) ages(path string, r *Rules) {
 
 func (c checker) age(path string, value, low time.Duration) {
 	if value < low || value > MaxAge {
-		c.errorf(path, "is %s; use %s to %s", value, low, MaxAge)
+		c.errorf(path, "is %s; use %s to %s", usertext.Duration(value), low, usertext.Duration(MaxAge))
 	}
 }
 

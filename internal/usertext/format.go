@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // ShellQuote quotes a text if a shell would not read it as one word.
@@ -47,4 +48,13 @@ func Bytes(n uint64) string {
 		}
 	}
 	return fmt.Sprintf("%.1f %sB", value, prefix)
+}
+
+// Duration writes whole days as a definition may, such as 7d, and other durations as Go does.
+func Duration(d time.Duration) string {
+	const day = 24 * time.Hour
+	if d == 0 || d%day != 0 {
+		return d.String()
+	}
+	return fmt.Sprintf("%dd", d/day)
 }

@@ -1,8 +1,10 @@
 package messagecmd
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
+	"time"
 
 	"github.com/perdure/perdure/realm"
 )
@@ -27,5 +29,15 @@ func TestEveryRuleIsShown(t *testing.T) {
 		if len(ruleFields(&r)) == 0 && rule.Name != "DurableTTL" {
 			t.Errorf("%s is not shown", rule.Name)
 		}
+	}
+}
+
+func TestDaysAreShownAsDays(t *testing.T) {
+	r := realm.Rules{MessageTTL: 2557 * 24 * time.Hour}
+	if shown := fmt.Sprint(r.InForce()[0].Value); shown != "2557d" {
+		t.Errorf("the text is %s", shown)
+	}
+	if sent := r.Text(); sent != `{"message_ttl":"61368h0m0s"}` {
+		t.Errorf("the JSON is %s", sent)
 	}
 }
