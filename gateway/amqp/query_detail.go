@@ -29,7 +29,8 @@ func oldestAge(d *client.DurableInfo) time.Duration {
 func backlogOf(d *client.DurableInfo) metrics.Backlog {
 	return metrics.Backlog{
 		Durable: d.Name, Pending: d.Pending, Ready: vhost.Ready(d), Unacked: d.Unacked, OldestAge: oldestAge(d), Expiring: d.FirstExpires,
-		Acknowledged: d.Acked, Failed: d.Dropped.Failed, Expired: d.Dropped.Expired, Discarded: d.Dropped.Discarded, Paused: d.Paused,
+		Acknowledged: d.Acked, Failed: d.Dropped.Failed, Expired: d.Dropped.Expired, Discarded: d.Dropped.Discarded,
+		Paused: d.Paused, Suspended: d.Suspended,
 	}
 }
 
@@ -42,12 +43,13 @@ func statsOf(h *vhost.Host, durables []*client.DurableInfo) []queueStats {
 	return queuesAmong(h, backlogs)
 }
 
-// notice returns the kind of notice that the messages of a queue deserve, or "". A gateway does not know of suspensions.
+// notice returns the kind of notice that the messages of a queue deserve, or "". A suspension explains why they wait, so it leaves only Parked.
 func (q *queueStats) notice(p queuePurpose) string {
 	b := health.Backlog{Subscribers: uint64(q.consumers), Ready: q.backlog.Ready}
 	if q.consumers > 0 || p == "" { // the others are meant to keep their messages
 		b.Paused = q.backlog.Paused
 		b.Age = q.backlog.OldestAge
+		b.Suspended = q.backlog.Suspended
 	}
 	switch b.State() {
 	case health.Paused:

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/amqp/topology"
@@ -24,4 +25,16 @@ func TestAQueueIsStuckAsInItsAlert(t *testing.T) {
 		t.Fatal("the alert has no limit on the age")
 	}
 	equal(t, "the limit of the alert", string(limit[1]), fmt.Sprint(health.StuckAfter.Seconds()))
+}
+
+func TestASuspensionExplainsWhyMessagesWait(t *testing.T) {
+	d := client.DurableInfo{Pending: 3, FirstStamp: 1}
+	equal(t, "old letters wait", lettersWait(&d), true)
+	d.Suspended = true
+	equal(t, "they are blamed in a suspension", lettersWait(&d), false)
+	q := queueStats{Queue: new(topology.Queue), backlog: backlogOf(&d)}
+	equal(t, "without a consumer", q.notice(""), "")
+	equal(t, "parked letters", q.notice(purposeParking), amqpview.Parked)
+	q.consumers = 1
+	equal(t, "with a consumer", q.notice(""), "")
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/realm"
@@ -98,9 +99,17 @@ func noticesOf(ctx context.Context, h *vhost.Host) (all []amqpview.Notice, _ err
 		add(amqpview.Notice{Kind: amqpview.LettersWait, Queue: w.From, StoredAs: w.StoredAs, Messages: w.Messages, Age: w.Age})
 	}
 	for _, d := range unsorted {
-		if d.Name == realm.LettersDurable && (d.Delayed > 0 || oldestAge(d) > lettersLate) {
+		if d.Name == realm.LettersDurable && lettersWait(d) {
 			add(amqpview.Notice{Kind: amqpview.LettersWait, Messages: d.Pending, Age: oldestAge(d)})
 		}
 	}
 	return all, nil
+}
+
+// lettersWait reports whether the letters in the common durable wait for another reason than a suspension.
+func lettersWait(d *client.DurableInfo) bool {
+	if d.Delayed > 0 {
+		return true
+	}
+	return !d.Suspended && oldestAge(d) > lettersLate
 }

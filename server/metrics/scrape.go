@@ -60,6 +60,7 @@ type Backlog struct {
 	OldestAge      time.Duration
 	Expiring       bool // the oldest message has a time to live of its own
 	Paused         bool
+	Suspended      bool // its cluster is
 
 	Acknowledged, Failed, Expired, Discarded uint64 // under all leaders
 }
