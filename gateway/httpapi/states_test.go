@@ -18,8 +18,8 @@ func TestRoutesJudgeADurableAlike(t *testing.T) {
 		const kitchen = "/stores/orders/durables/kitchen"
 		want := func(state string) {
 			t.Helper()
-			v.Do("GET "+kitchen+"?detail=true", nil).Has("state", state)
-			v.Do("GET /stores/orders/durables?detail=true", nil).Has("durables.0.state", state)
+			v.Do("GET "+kitchen, nil).Has("state", state)
+			v.Do("GET /stores/orders/durables", nil).Has("durables.0.state", state)
 			v.Do("GET /durables?search=kitchen", nil).Has("durables.0.state", state)
 		}
 		v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": "funghi"}]}`)
@@ -39,5 +39,19 @@ func TestRoutesJudgeADurableAlike(t *testing.T) {
 		v.Do("POST /clusters/main/suspend", nil)
 		want(`"suspended"`)
 		v.Do("GET /health", nil).Has("notices", "[]")
+	})
+}
+
+func TestBrowsingTellsFailedDeliveries(t *testing.T) {
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes, v := behindFollower(t)
+		v.Do("POST /endpoints/orders/messages", `{"messages": [{"body": "funghi"}]}`)
+		sub := must(nodes[0].Connect().Subscribe(t.Context(), "orders", client.Durable("kitchen")))
+		if err := must(sub.Receive(t.Context())).Nack(); err != nil {
+			t.Fatal(err)
+		}
+		must(sub.Receive(t.Context()))
+		<-time.After(time.Second)
+		v.Do("GET /endpoints/orders/messages?durable=kitchen", nil).Has("messages.0.failed_deliveries", "1")
 	})
 }

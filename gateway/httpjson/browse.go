@@ -84,6 +84,8 @@ type storedMessage struct {
 	Store string     `json:"store"`
 	Stamp time.Time  `json:"stamp"`
 	Count int        `json:"count"`
+	// Failed is the part of Count that is certain. The other deliveries may not have happened.
+	Failed int `json:"failed_deliveries,omitempty"`
 	Content
 }
 
@@ -126,7 +128,7 @@ func (p Params) browse(ctx context.Context, c *client.Client, endpoint, durable 
 		}
 		m, err := stored.Message()
 		if err == nil && contains(&m, text) {
-			err = page.Add(storedMessage{stored.ID(), stored.Store(), stored.Stamp().UTC(), stored.DeliveryCount(), p.Show(&m)})
+			err = page.Add(storedMessage{stored.ID(), stored.Store(), stored.Stamp().UTC(), stored.DeliveryCount(), stored.FailedDeliveries(), p.Show(&m)})
 		}
 		if err != nil {
 			return nil, Failuref("CORRUPT", "message %v cannot be read: %s", stored.ID(), Plain(err))

@@ -53,6 +53,10 @@ test('a start is an id, an age, or a time in the zone of the browser', () => {
   assert.equal(format.zoned('2026-07-04T12:00:00Z'), '2026-07-04 14:00:00 (UTC+02:00, Europe/Berlin)');
 });
 
+test('whole days are written as days', () => {
+  assert.deepEqual(['61368h0m0s', '36h0m0s', '24h0m1s'].map(format.inDays), ['2557d', '36h0m0s', '24h0m1s']);
+});
+
 test('message ids keep all their bits', () => {
   assert.equal(format.messageID('18446744073709551615'), '65535:281474976710655');
   assert.equal(format.parseMessageID(' 65535:281474976710655 '), '18446744073709551615');

@@ -43,7 +43,7 @@ export async function hungPausedSuspended(user, servers) {
   // The test cannot wait a quarter of an hour, so it ages the answers. TestRoutesJudgeADurableAlike waits, in virtual time.
   const aged = d => d.name === 'clerk' ? {...d, state: 'stuck', oldest_due_age: HOUR} : d;
   await alter(user, '**/api/v1/health*', json => ({...json, notices: [{kind: 'stuck', store: 'desk', durable: 'clerk', messages: 3, age: HOUR}]}));
-  await alter(user, /\/durables\/_clerk\?.*detail/, aged);
+  await alter(user, /\/durables\/_clerk(\?|$)/, aged);
   await user.open('Overview');
   await user.see('The durable clerk of desk is stuck with 3 due messages. The oldest has waited 1 h.');
   await user.follow('clerk');
@@ -171,5 +171,12 @@ export async function possibleCountsAndLongSearches(user, servers) {
     : {...json, messages: json.messages.map(m => ({...m, count: 3}))});
   await visit(user, 'messages?endpoint=desk&text=behind');
   await user.see('up to 3 deliveries', user.row('far behind'));
+  await user.page.unrouteAll({behavior: 'wait'});
+
+  await alter(user, '**/endpoints/_desk/messages?*', json => ({...json, messages: json.messages.map(m => ({...m, count: 3, failed_deliveries: 2}))}));
+  await user.press('Refresh');
+  await user.see('2 failed deliveries', user.row('far behind'));
+  await user.see('up to 1 more', user.row('far behind'));
+  await user.look('messages-counts');
   await user.page.unrouteAll({behavior: 'wait'});
 }

@@ -58,6 +58,7 @@ async function throughProxy(user, token) {
       await remote.field('Token').fill(token);
       await remote.press('Log in');
       await remote.open('Stores');
+      await remote.field('Search stores').fill('notes'); // earlier steps may have filled the first page
       await remote.follow('notes');
       await remote.follow('reader');
       await remote.press('Pause');

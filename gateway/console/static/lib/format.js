@@ -39,6 +39,9 @@ export function duration(seconds) {
   return first < 0 ? '0 s' : parts.slice(first, first + 2).filter(([n]) => n > 0).map(part => part.join(' ')).join(' ');
 }
 
+/** Writes a duration of the API in days, if it has only whole ones: 168h0m0s becomes 7d. */
+export const inDays = text => text.replace(/^(\d+)h0m0s$/, (all, hours) => hours % 24 === 0 ? `${hours / 24}d` : all);
+
 const two = n => String(n).padStart(2, '0');
 
 /** 14:03:59, in the browser's time zone */

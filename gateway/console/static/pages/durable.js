@@ -28,7 +28,6 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     samples.addDurable(keyed(data) ? {...data, pending: 0} : data); // values of keys are not a backlog
     return data;
   }, 1000);
-  const judged = live(() => api.peek(route, {detail: true}), 3000); // a server that hangs delays this, but not the figures
   const here = location.hash;
   const queue = hostOf(storeName) && !isInner(storeName) && live(async () => {
     const there = await queuePageOf(storeName, name);
@@ -41,14 +40,14 @@ export function durablePage({parameters: {store: storeName = '', name = ''}, liv
     view: () => [
       heading(name, {
         trail: [['Stores', href('stores')], [storeName, href('store', {name: storeName})]],
-        badges: durable.data && [badge('plain', `${durable.data.type} durable`), durableBadges({...durable.data, state: judged.data?.state})],
+        badges: durable.data && [badge('plain', `${durable.data.type} durable`), durableBadges(durable.data)],
         actions: durable.data && store.data && !queue?.loading && actions(route, store.data, durable.data),
       }),
       loaded(durable, d => [
         partOfHost(storeName),
-        diagnosis(judged.data),
-        d.stuck_keys && judged.data?.state !== 'suspended' && stuck(d, store.data),
-        keyed(d) ? keyTiles(d) : backlogTiles(d, judged.data),
+        diagnosis(d),
+        d.stuck_keys && d.state !== 'suspended' && stuck(d, store.data),
+        keyed(d) ? keyTiles(d) : backlogTiles(d),
         h('div.columns.three', charts(samples, keyed(d) ? ['turnover'] : ['turnover', 'backlog'])),
         h('div.columns', rules(d), properties(d, store.data)),
         subscribers(d, store.data, pages),
@@ -64,8 +63,8 @@ const DIAGNOSES = {
 };
 
 // Says why messages wait. The frame of the page reports a suspension.
-function diagnosis(judged) {
-  const [title, text] = DIAGNOSES[judged?.state] ?? [];
+function diagnosis({state}) {
+  const [title, text] = DIAGNOSES[state] ?? [];
   return title && banner('warning', title, h('p', text));
 }
 
@@ -74,10 +73,10 @@ const keyTiles = d => tiles(
   ['Values written', format.number(d.matched), 'so far'],
   ['Subscribers', format.number(d.subscribers), 'follow the changes']);
 
-const backlogTiles = (d, judged) => tiles(
+const backlogTiles = d => tiles(
   ['Pending', format.number(d.pending), [format.bytes(d.bytes ?? 0), d.delayed && `${format.number(d.delayed)} delayed`,
     d.leaving && `${format.number(d.leaving)} leaving`].filter(Boolean).join(', ')],
-  ['Oldest message', judged ? oldestDue(judged) : format.UNKNOWN, 'has been due that long'],
+  ['Oldest message', oldestDue(d), d.oldest_due_age ? 'has been due that long' : 'is due'],
   ['Unacknowledged', format.number(d.unacked), `held by ${format.count(d.subscribers, 'subscriber')}`],
   ['Acknowledged', format.number(d.acked), `of ${format.number(d.matched)} so far`],
   lettersTile(d));
@@ -114,7 +113,7 @@ function rules(d) {
   if (!d.rules) return card({title: 'Rules'}, empty('The rules are not known', 'The realm definition at this server does not list the durable.'));
   const write = {
     dead_letter: name => h('a', {href: href('store', {name})}, name), byte_limit: format.bytes, message_limit: format.number, backoff: list => list.join(', '),
-    discard: how => AT_LIMIT[how] ?? how,
+    discard: how => AT_LIMIT[how] ?? how, message_ttl: format.inDays,
   };
   const shown = {...!keyed(d) && {max_deliveries: 'no limit'}, ...d.rules};
   const keys = [...new Set([...Object.keys(RULES), ...Object.keys(shown)])].filter(key => key in shown);

@@ -5,7 +5,7 @@ import {h} from '../lib/dom.js';
 import * as format from '../lib/format.js';
 import {QueueRates} from '../lib/queue-flow.js';
 import {href} from '../lib/route.js';
-import {isSuspended, session, status, suspendedClusters, unreachable} from '../lib/state.js';
+import {session, status, suspendedClusters, unreachable} from '../lib/state.js';
 import {INNER_PREFIX, allHosts, hostNamed, hostOf, isInner, plainName} from '../lib/vhosts.js';
 import {noticeText, queueColumns} from '../parts/amqp.js';
 import {loaded} from '../parts/problem.js';
@@ -61,7 +61,7 @@ function verdict(realm, health, ofQueues) {
   if (!health.data || !ofQueues.time && !ofQueues.error) return banner('info', 'Checking the health…', h('p', 'The console asks all servers.'));
   const problems = health.data.attention.map(text => text.replace(/^(server|cluster) /, word => word[0].toUpperCase() + word.slice(1)));
   const stopped = realm.clusters.filter(cluster => !leaderOf(cluster)).map(cluster => cluster.name);
-  const judged = !ofQueues.error && ofQueues.data?.warnings.length === 0 ? withoutSuspended(ofQueues.data) : null;
+  const judged = !ofQueues.error && ofQueues.data?.warnings.length === 0 ? ofQueues.data : null;
   const ofDurables = noticeItems(judged ? withoutQueues(health.data) : health.data);
   const waiting = [...ofDurables, ...judged ? queueItems(judged) : []];
   const urgent = ofDurables.length > 0 || judged?.notices.some(notice => notice.kind !== 'dead-letters'); // parking is what such a queue is for
@@ -88,12 +88,6 @@ function leadersAfterLoss(realm) {
   const down = realm.servers.filter(server => !server.up).map(server => server.name);
   const led = realm.clusters.filter(cluster => leaderOf(cluster) && cluster.services.some(service => down.includes(service.server)));
   return led.length > 0 && h('p', `Now ${format.names(led.map(cluster => `${cluster.leader} leads ${cluster.name}`))}.`);
-}
-
-// The gateways do not know of a suspension, and would blame the consumers.
-function withoutSuspended({notices, total}) {
-  const left = notices.filter(notice => !isSuspended(hostNamed(notice.vhost)?.cluster));
-  return {notices: left, total: left.length < notices.length ? left.length : total};
 }
 
 // Links a problem to its link, store or durable. The text escapes or quotes unusual names, so these lead to the list.

@@ -30,8 +30,17 @@ export function excerpt(message) {
 
 const POSSIBLE = 'After a change of leader, the count includes a delivery that may not have happened.';
 
-/** A new leader does not know what the old one has delivered, so a count is only an upper bound. */
-export const deliveries = ({count}) => count > 0 && h('span', {title: POSSIBLE}, badge('plain', `up to ${format.count(count, 'delivery', 'deliveries')}`));
+// Returns the texts for the failed deliveries and for the others. A new leader does not know what the old one has delivered.
+const counts = ({count = 0, failed_deliveries: failed = 0}) => [
+  failed > 0 && format.count(failed, 'failed delivery', 'failed deliveries'),
+  count > failed && `up to ${failed > 0 ? `${format.number(count - failed)} more` : format.count(count, 'delivery', 'deliveries')}`,
+];
+
+/** Returns badges for the earlier deliveries of a message. Only failed ones warn. */
+export function deliveries(message) {
+  const [failed, possible] = counts(message);
+  return [failed && h('div', badge('warning', failed)), possible && h('div', {title: POSSIBLE}, badge('plain', possible))];
+}
 
 /** Returns the details of a message. more are further facts. Call it once, not at each redraw: a body can be large. */
 export function details(message, ...more) {
@@ -44,7 +53,7 @@ export function details(message, ...more) {
     deaths,
     facts(...more, ['Stored', message.stamp && format.dateTime(message.stamp)], ['Body', message.body_bytes > 0 && format.bytes(message.body_bytes)], ['Key', message.key],
       ['Time to live', message.ttl], ['Deliver at', message.deliver_at && format.dateTime(message.deliver_at)],
-      ['Deliveries', message.count > 0 && `up to ${format.number(message.count)}`]),
+      ['Deliveries', counts(message).filter(Boolean).join(', and ')]),
     block('Fields', hasFields(message) && indented(message.fields)),
     block(message.body_base64 ? 'Body, in hexadecimal' : 'Body', body),
     cut && h('p.muted', 'This is only the beginning of the body. ', h('code', 'perdure browse'), ' prints all of it.'),
