@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
@@ -222,7 +223,9 @@ func testDurables(t *testing.T, v visitor, c *client.Client) {
 	v.Do("GET "+kitchen, nil).Has("pending", "4", "first_id", `"6"`)
 	v.Do("POST "+kitchen+"/rewind", `{"from_id": 2}`).Has("from_id", `"2"`)
 	eventually(t, "the durable is rewound", func() bool { return v.Do("GET "+kitchen, nil).At("pending") == "9" })
-	v.Do("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).Has("from_id", "null")
+	v.Ask("POST "+durables+"/Zed/rewind", `{"from_time": "2200-01-01T00:00:00Z"}`).Refused(400, "INVALID_ARGUMENT", "future")
+	soon := time.Now().Add(30 * time.Second).Format(time.RFC3339)
+	v.Do("POST "+durables+"/Zed/rewind", `{"from_time": "`+soon+`"}`).Has("from_id", "null")
 	v.Do("POST /stores/orders/messages/purge", `{"ids": ["1", "10"]}`).Has("messages", "2")
 	v.Do("POST /stores/orders/purge", nil).Has("messages", "8")
 	v.Do("GET /stores", nil).Has("stores.#", "3", "warnings", "[]")
