@@ -58,13 +58,13 @@ async function throughProxy(user, token) {
       await remote.field('Token').fill(token);
       await remote.press('Log in');
       await remote.open('Stores');
-      await remote.field('Search stores').fill('notes'); // earlier steps may have filled the first page
-      await remote.follow('notes');
-      await remote.follow('reader');
+      await remote.field('Search stores').fill('orders'); // earlier steps may have filled the first page
+      await remote.follow('orders');
+      await remote.follow('oslo');
       await remote.press('Pause');
-      await remote.confirm('Pause', 'Paused reader.');
+      await remote.confirm('Pause', 'Paused oslo.');
       await remote.press('Resume');
-      await remote.notice('Resumed reader.');
+      await remote.notice('Resumed oslo.');
     });
   } finally {
     proxy.close().closeAllConnections();
