@@ -214,16 +214,7 @@ func (m *Machine) keptPromise(s *storeState) string {
 		return ""
 	}
 	return fmt.Sprintf("; its retention keeps every message for %s, so raise the store's limit, or give the retention discard: oldest to drop old messages early",
-		inDays(time.Duration(all.rules.MessageTtl)))
-}
-
-// inDays writes a long time as a definition does, such as 7d.
-func inDays(d time.Duration) string {
-	const day = 24 * time.Hour
-	if d%day != 0 {
-		return d.String()
-	}
-	return fmt.Sprintf("%dd", d/day)
+		usertext.Duration(time.Duration(all.rules.MessageTtl)))
 }
 
 // choose adds retained batches to p.giveUp, the oldest first, until that is enough. after is what the store would hold

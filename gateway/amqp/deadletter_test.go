@@ -69,7 +69,7 @@ func TestLettersWaitForEachTargetInOrder(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, bodies := n.channel(), numbers(0, 60)
 		ch.fanned("few", refusesAbove(3)...)
-		ch.fanned("small", "x-max-length-bytes", 3000, "x-overflow", "reject-publish")
+		ch.fanned("small", "x-max-length-bytes", 10, "x-overflow", "reject-publish")
 		ch.fanned("open")
 		for i, body := range bodies { // more sources than one read takes
 			source := fmt.Sprint("source", i%20)
@@ -256,7 +256,7 @@ func TestPurgeOfALetterThatNeverFits(t *testing.T) {
 		ch, admin := n.channel(), n.Connect().Admin()
 		ch.fanned("small", "x-max-length-bytes", 1000, "x-overflow", "reject-publish")
 		ch.queue("work", expiresTo("amq.fanout")...)
-		ch.publish("", "work", strings.Repeat("x", 1000), "next")
+		ch.publish("", "work", strings.Repeat("x", 1001), "next")
 		n.hasLetters("work", "from 2")
 		for d, err := range admin.Durables(t.Context(), "amqp", "letters:work:small:") {
 			must(admin.PurgeDurable(t.Context(), "amqp", must(d, err).Name, d.FirstID))

@@ -48,7 +48,7 @@ func TestPatternsJudgeEachName(t *testing.T) {
 			{"read", method{ID: wire.BasicConsume, Queue: "---"}}, {"", method{ID: wire.BasicConsume, Queue: replyTo, NoAck: true}},
 			{"", method{ID: wire.QueueDelete, Queue: "c--"}}, {"configure", method{ID: wire.QueueDelete, Queue: "---"}},
 			{"", method{ID: wire.ExchangeDelete, Exchange: "c-r"}}, {"configure", method{ID: wire.ExchangeDelete, Exchange: "---"}},
-			{"virtual host", method{ID: wire.BasicGet, Queue: "perdure:amqp/---"}}, {"subscribe", method{ID: wire.BasicGet, Queue: "perdure:orders/kitchen"}},
+			{"a part of vhost", method{ID: wire.BasicGet, Queue: "perdure:amqp/---"}}, {"subscribe", method{ID: wire.BasicGet, Queue: "perdure:orders/kitchen"}},
 		} {
 			if c.lacks == "" {
 				ch.call(c.method)

@@ -225,7 +225,7 @@ func TestNativeNamesDoNotReachVirtualHosts(t *testing.T) {
 		n.channel().call(method{ID: wire.QueueDeclare, Queue: "own", Exclusive: true})
 		var durable string
 		n.gateway.virtualHost("/").host.View(func(top *topology.Topology) { durable = top.Queue("own").DurableName() })
-		n.channel().refused(method{ID: wire.BasicGet, Queue: "perdure:amqp/" + durable}, wire.AccessRefused, "virtual host")
+		n.channel().refused(method{ID: wire.BasicGet, Queue: "perdure:amqp/" + durable}, wire.AccessRefused, "a part of vhost")
 		for _, endpoint := range []string{"amqp", "amqp-topology", "amqp-letters"} {
 			ch := n.channel()
 			ch.publish("perdure:"+endpoint, "x/stray", "")
