@@ -382,7 +382,7 @@ func (m *Map) Put(ctx context.Context, key string, value []byte, opts ...PutOpti
 }
 
 // PutIf sets the value of a key if its revision is the given one; 0 means that there is no such key.
-// Otherwise the error is ErrConflict.
+// Otherwise the error is ErrConflict. Prefer PutIfVersion: a store that is created again begins its revisions anew.
 func (m *Map) PutIf(ctx context.Context, key string, value []byte, revision message.ID, opts ...PutOption) (message.ID, error) {
 	return m.put(ctx, m.condition(key, revision), m.message(key, value, opts))
 }

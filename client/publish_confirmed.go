@@ -76,7 +76,7 @@ func (p *Publisher) reportLoss(o *perdurepb.PublishOpened) {
 	if p.cfg.confirm {
 		if o.Crossed {
 			event.Lost = int(c.cut(o.LastSequence).n)
-			event.Message = fmt.Sprintf("the cluster of store %q was formed again, and has lost confirmed transactions or changes of maps", o.Store)
+			event.Message = fmt.Sprintf("store %q was restored or formed again, and has lost confirmed transactions or changes of maps", o.Store)
 		}
 		if o.Session != p.mu.win.session {
 			c.runs = nil

@@ -40,6 +40,7 @@ func (t *Tx) Delete(m *Map, keys ...string) *Tx {
 
 // ExpectRevision makes the transaction fail with ErrConflict unless a key has this revision; 0 means
 // that there is no such key. The condition concerns the map before the transaction.
+// Prefer ExpectVersion: a store that is created again begins its revisions anew.
 func (t *Tx) ExpectRevision(m *Map, key string, revision message.ID) *Tx {
 	if t.uses(m, key) {
 		t.expected = append(t.expected, m.condition(key, revision)...)

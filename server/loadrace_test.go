@@ -157,7 +157,7 @@ func testLoadRepeated(t *testing.T) {
 		_, err := other.load(&perdurepb.LoadOpen{}, file)
 		wantReason(t, err, perdurepb.Reason_REASON_NOT_EMPTY)
 		want(other, &perdurepb.LoadOpen{Replace: true}, false, false)
-		if now := other.last("flights"); now.Epoch() <= last.Epoch() {
+		if now := other.last("flights"); now.Epoch() != last.Epoch()+1 {
 			t.Errorf("replaced again: the last id is %v, and was %v", now, last)
 		}
 	}

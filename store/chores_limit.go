@@ -73,6 +73,8 @@ func (m *Machine) limitPiece(d *durableState, owed uint64, e *effort) (done bool
 		return false, nil
 	case !limits(d.rules) || d.rules.DiscardRefuse || m.leftToLeader(d):
 		return true, nil
+	case d.mayHaveBelated() && m.heldFrom(d) <= d.store.last(): // a replay may still need those that would yield
+		return true, nil
 	}
 	if err := m.shedBelated(d, owed+m.few()); err != nil {
 		return false, err

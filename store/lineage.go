@@ -61,7 +61,7 @@ func (m *Machine) epochOf(store uint64) uint16 {
 }
 
 // Lineage returns the lineage of a store, which is never 0. It changes when a saved state is loaded
-// into the store, because the store then assigns ids again that it had assigned after the file was
+// into the store, because the store then lacks the ids that it had assigned after the file was
 // saved. It stays when the store moves, when a cluster that is formed again loads its last state, and when the store is [Machine.AsSaved].
 func (m *Machine) Lineage(at Place, store uint64) uint64 {
 	if s := m.store(store); s != nil && s.history.lineage != 0 {

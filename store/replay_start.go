@@ -37,6 +37,7 @@ func (m *Machine) Reach(v Store, start *statepb.Start, covered, now time.Time) R
 	r := Reach{First: m.firstRetained(v.s, 0), Needs: m.firstRetained(v.s, v.s.position(start)), Dropped: all.outlived()}
 	expired, discarded := Durable{all}.Dropped(Expired), Durable{all}.Dropped(Discarded)
 	if id := message.ID(start.GetId()); id != 0 {
+		id = v.pastForks(id)
 		// Without these, the ids before the first one belong to messages from before the retention.
 		skips := Durable{all}.Dropped(Purged) > 0 || v.HasIndependentMaps() || id.Epoch() != r.First.Epoch()
 		r.Ahead = id > v.s.last()+1
@@ -50,6 +51,18 @@ func (m *Machine) Reach(v Store, start *statepb.Start, covered, now time.Time) R
 		r.Gone = aged || discarded > 0 && stamp != 0
 	}
 	return r
+}
+
+// pastForks returns the first id after the forks that have jumped over id, or id itself.
+func (v Store) pastForks(id message.ID) message.ID {
+	for v.Lost(id) {
+		f, known := v.ForkAfter(id.Epoch())
+		if !known {
+			break
+		}
+		id = message.MakeID(f.Epoch, 1)
+	}
+	return id
 }
 
 // ReplayLeft returns how many retained messages the replay of a durable has still to look at. It is 0 only if none is under way.

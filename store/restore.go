@@ -3,38 +3,25 @@ package store
 import "math"
 
 // A backup ends at message 90, and the lost servers had reached 100. Programs remember the ids 91 to 100, as revisions for
-// example, so the restored store must not assign them again. Nothing is left that knows which epochs the lost servers have used, nor
-// which ones another restore of the same backup has used.
+// example, so the restored store must not assign them again.
 //
-// So the leader draws an epoch far above those of the file, and names it in the LoadCommit. The invariant: a restored store assigns
-// no id in an epoch of its file. For example, it continues with 417:1. About one draw in a thousand meets an epoch
-// that was in use elsewhere. Lineages, and so versions, tell such ids apart too.
+// The invariant: a restored store assigns no id in an epoch of its file. The leader names a higher one in the LoadCommit, and the
+// store of the example continues with 3:1. Nothing is left that knows of another restore of the same file, so only the lineage
+// tells two of these apart. A random epoch would too, but from epoch 32 on, jq and JavaScript round an id to that of another message.
 
 // LevelRestore gives LoadCommit.Floor its effect.
 const LevelRestore Level = 5
 
-const (
-	// lastDrawn is the epoch that draws approach. Those above it are left for forks.
-	lastDrawn = 60_000
-	// drawnShare is the share of the epochs up to lastDrawn from which a restore draws. So a state can be restored and saved again a thousand times.
-	drawnShare = 64
-)
+// restoreGap passes the epochs of two loads that the lost servers may have made after the backup. Their next fork is [EpochGap] away.
+const restoreGap = 3
 
-// RestoreFloor draws the floor for a load that would otherwise reach the epoch highest. The result is 0 if no epoch is left.
-// A load that is resumed draws the same one.
-func RestoreFloor(at Place, load uint64, highest int) uint32 {
-	choices := max(1, (lastDrawn-highest)/drawnShare)
-	draw := lineageOf("perdure restore %x %d %016x", at.Realm, at.Cluster, load) % uint64(choices)
-	floor := highest + EpochGap + int(draw)
-	if floor > math.MaxUint16 {
+// RestoreFloor returns the floor for a store that was saved in an epoch, or 0 if no epoch is left.
+func RestoreFloor(saved int) uint32 {
+	if saved+restoreGap > math.MaxUint16 {
 		return 0
 	}
-	return uint32(floor)
+	return uint32(saved + restoreGap)
 }
-
-// FarAbove reports whether the store has left an epoch as far behind as a draw would take it. A load from that epoch then needs
-// no floor. So a store that takes the same file every day does not run out of epochs.
-func (v Store) FarAbove(epoch uint16) bool { return int(v.s.epoch) > int(epoch)+8*EpochGap }
 
 // RestoredFrom reports whether a load with a new lineage has ended an epoch of the store, and no fork has followed.
 func (v Store) RestoredFrom(epoch uint16) bool {

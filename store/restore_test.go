@@ -3,6 +3,7 @@ package store
 import (
 	"math"
 	"testing"
+	"time"
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
@@ -44,23 +45,31 @@ func TestRestoreContinuesAtItsFloor(t *testing.T) {
 	}
 }
 
-func TestFloorsOfRestores(t *testing.T) {
-	drawn := map[uint32]bool{}
-	for realm := range byte(20) {
-		drawn[RestoreFloor(Place{Realm: [16]byte{realm}}, 1, 0)] = true
-	}
-	if len(drawn) < 19 {
-		t.Errorf("20 realms draw only %d floors for one backup", len(drawn))
-	}
-	epoch := 0
-	for load := range uint64(1000) { // each restore is of a backup of the one before
-		floor := int(RestoreFloor(Place{}, load, epoch))
-		if floor < epoch+EpochGap {
-			t.Fatalf("restore %d continues at %d after epoch %d", load, floor, epoch)
-		}
-		epoch = floor
-	}
-	if floor := RestoreFloor(Place{}, 1, math.MaxUint16-1); floor != 0 {
+// A state without epochs left must still load.
+func TestNoFloorAfterTheLastEpoch(t *testing.T) {
+	if floor := RestoreFloor(math.MaxUint16 - 1); floor != 0 {
 		t.Errorf("the floor %d follows the last epochs", floor)
+	}
+}
+
+// A program has handled all messages of the backup, and continues with the next id.
+func TestStartBehindARestoredFile(t *testing.T) {
+	r := newRig(t)
+	r.want(OK, AppendRaise(nil, LevelRestore))
+	r.define(&statepb.Store{}, &statepb.StoreRules{All: &statepb.Rules{MessageLimit: 2}})
+	r.want(OK, r.batchOf(1, 5))
+	r.m.forkStore(r.m.store(1), 3, 0)
+	r.m.storeTrack.Touch(&r.m.store(1).mark, 1)
+	gone := func(id uint64) bool {
+		st, _ := r.m.Store(1)
+		return r.m.Reach(st, &statepb.Start{Id: id}, time.Time{}, time.Time{}).Gone
+	}
+	r.want(OK, r.batchOf(1, 2))
+	if gone(6) || !gone(5) {
+		t.Errorf("the store has all since the restore: the start 6 is gone: %v, and 5: %v", gone(6), gone(5))
+	}
+	r.want(OK, r.batchOf(1, 1))
+	if !gone(6) {
+		t.Error("the start 6 is accepted without the first message after the restore")
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
 

@@ -20,10 +20,14 @@ func (v Durable) Unused(m *Machine) int64 {
 // millisecond.
 const sizeWork = 4096
 
-// Size returns how many bytes the pending messages of a durable count for in its limits. For many batches, that is an
+// Size returns how many bytes the pending messages of a durable have, as its byte_limit counts them. For many batches, that is an
 // estimate from the first of them.
 func (m *Machine) Size(v Durable) (bytes uint64) {
-	return v.d.store.sizeOf(&v.d.pending, sizeWork, v.d.weightOf)
+	each := (*batch).share
+	if v.d.rules.GetByteLimit() > 0 {
+		each = v.d.weightOf
+	}
+	return v.d.store.sizeOf(&v.d.pending, sizeWork, each)
 }
 
 // sizeOf returns the bytes of some stored messages. It weighs at most so many batches, and estimates the rest.

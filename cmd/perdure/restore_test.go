@@ -176,7 +176,11 @@ func TestRestore(t *testing.T) {
 			t.Fatal(err)
 		}
 		// The state hashes differ, because publisher sessions have been idle for longer.
-		if want, have := storesOf(t, was), storesOf(t, is); !reflect.DeepEqual(have, want) {
+		want := storesOf(t, was)
+		for i := range want {
+			want[i].Epoch, want[i].LastID = 3, message.MakeID(3, 0) // a restored store continues in a new epoch
+		}
+		if have := storesOf(t, is); !reflect.DeepEqual(have, want) {
 			t.Errorf("cluster %s comes back with %+v, had %+v", c.Name, have, want)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 func TestFieldsKeepTheirDigits(t *testing.T) {
 	forms := []string{`{"fields":{"n":%s}}`, `{"fields":{"a":{"n":[%s]}},"headers":{"n":1}}`, `{"fields":"{\"n\":%s}"}`}
 	for _, form := range forms {
-		for _, number := range []string{"1.000000000000000001", "12345678901234567.89", "9223372036854775808", "-9007199254740993.0"} {
+		for _, number := range []string{"1.000000000000000001", "12345678901234567.89", "9223372036854775808", "-9007199254740993.0", "1e-400"} {
 			_, err := ParseMessage(fmt.Appendf(nil, form, number))
 			if !strings.Contains(fmt.Sprint(err), "write it as a string") {
 				t.Errorf("%s in %s: %v", number, form, err)

@@ -1,6 +1,7 @@
 package portable
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -115,7 +116,7 @@ func exactJSON(text []byte) (at int, err error) {
 
 // exactNumber returns an error if no program can have printed a number from a float64. Some print more digits than they need.
 func exactNumber(text []byte) error {
-	if len(text) <= safeDigits {
+	if len(text) <= safeDigits && !bytes.ContainsAny(text, "eE") { // an exponent may be too small for a float
 		return nil
 	}
 	number := string(text)

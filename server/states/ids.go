@@ -40,32 +40,29 @@ func (l *loading) lineage(m *store.Machine, saved *statefile.StoreSummary, to st
 }
 
 // restores reports whether other servers, or a deleted store, may have given the ids that a store of the file would continue with.
+// A store that has been used or forked jumps in any case.
 func (l *loading) restores(saved *statefile.StoreSummary, to store.Store) bool {
-	if l.manifest.ClusterID != clusterID(l.s.place(l.t.Cluster)) {
-		return !to.FarAbove(saved.Epoch)
+	if to.LastID() != 0 {
+		return false
 	}
-	return to.LastID() == 0 && saved.LastID != 0
+	return saved.LastID != 0 || l.manifest.ClusterID != clusterID(l.s.place(l.t.Cluster))
 }
 
-// drawFloor returns the epoch in which restored stores continue, or 0 if the load restores none.
+// restoreFloor returns the epoch in which restored stores continue, or 0 if the load restores none.
 // A cluster that is formed again has its floors from the realm.
-func (l *loading) drawFloor(m *store.Machine) uint32 {
+func (l *loading) restoreFloor(m *store.Machine) uint32 {
 	v, _ := l.s.options.Realm()
 	if v == nil || v.Level < catalog.LevelSafe || l.t.Cluster.StateHash != "" {
 		return 0
 	}
-	highest, needed := 0, false
+	floor := uint32(0)
 	for i, target := range l.targets {
 		saved := &l.manifest.Stores[i]
-		if to, ok := m.Store(target.Store); ok && target.Lineage == 0 {
-			highest = max(highest, to.EpochAfterLoad(saved.Epoch))
-			needed = needed || l.restores(saved, to)
+		if to, ok := m.Store(target.Store); ok && target.Lineage == 0 && l.restores(saved, to) {
+			floor = max(floor, store.RestoreFloor(int(saved.Epoch)))
 		}
 	}
-	if !needed {
-		return 0
-	}
-	return store.RestoreFloor(l.s.place(l.t.Cluster), l.load, highest)
+	return floor
 }
 
 // prepareIDs lets the realm and the cluster record where the ids of the file end, and where the stores continue. Without a floor, only

@@ -240,7 +240,7 @@ func (l *loading) look(m *store.Machine) error {
 		l.resumed = resumed
 		return nil
 	}
-	l.floor = l.drawFloor(m)
+	l.floor = l.restoreFloor(m)
 	return l.fit(m)
 }
 

@@ -184,7 +184,24 @@ func planImport(ctx context.Context, c *client.Client, b *rabbit.Broker, logins 
 	if logins != nil {
 		plan.LeftOut = append(slices.DeleteFunc(plan.LeftOut, rabbit.Omission.OfLogins), slices.Concat(plan.Realm.Lacking, logins.Needless)...)
 	}
-	return plan, nil
+	return plan, plan.noteOldCounting(ctx, c)
+}
+
+// noteOldCounting adds a reason for attention if the plan sets a limit of bytes in a realm that still counts more than bodies.
+func (plan *importPlan) noteOldCounting(ctx context.Context, c *client.Client) error {
+	if !slices.ContainsFunc(plan.VHosts, func(h *hostPlan) bool { return slices.ContainsFunc(h.work, limitsBytes) }) {
+		return nil
+	}
+	status, err := c.Admin().BriefStatus(ctx, false)
+	if err == nil && status.Level < bodiesLevel {
+		plan.waiting = append(plan.waiting, "max-length-bytes also counts properties until perdure realm upgrade, so run that before you move a backlog")
+	}
+	return err
+}
+
+// limitsBytes reports whether a queue or a policy has a limit of bytes.
+func limitsBytes(d amqp.Definition) bool {
+	return d.Arguments["x-max-length-bytes"] != nil || d.Policy["x-max-length-bytes"] != nil || d.Arguments["max-length-bytes"] != nil
 }
 
 // judge tries definitions on a virtual host, which the import may have to create first.

@@ -16,6 +16,8 @@ const (
 	definitionName = "the realm definition"
 	// importAuthor names the revision of an import in the history of the realm.
 	importAuthor = "perdure amqp import"
+	// bodiesLevel is the level from which a queue's limit of bytes counts only bodies.
+	bodiesLevel = 5
 	// digestLevel is the level from which servers accept RabbitMQ's hashes.
 	digestLevel = 3
 )

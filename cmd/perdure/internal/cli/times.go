@@ -2,6 +2,8 @@ package cli
 
 import (
 	"fmt"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -16,10 +18,20 @@ func Time(cmd *cobra.Command, flag, text string) (time.Time, error) {
 	if problem != "" {
 		return at, Usagef(cmd, "--%s %q: %s", flag, text, problem)
 	}
-	if _, lacksOffset := message.ParseTimeIn(text, nil); lacksOffset != "" {
-		fmt.Fprintf(cmd.ErrOrStderr(), "perdure: --%s is read as local time: %s\n", flag, at.Local().Format(time.RFC3339Nano))
+	if _, lacksOffset := message.ParseTimeIn(text, nil); lacksOffset == "" {
+		return at, nil
 	}
+	if zone := os.Getenv("TZ"); !isKnownZone(zone) {
+		return at, Usagef(cmd, "--%s %q: it has no offset, and TZ=%q is not the name of a time zone, such as Europe/Berlin; add Z or an offset", flag, text, zone)
+	}
+	fmt.Fprintf(cmd.ErrOrStderr(), "perdure: --%s is read as local time: %s\n", flag, at.Local().Format(time.RFC3339Nano))
 	return at, nil
+}
+
+// isKnownZone reports whether Go has understood a value of TZ. It takes any other one for UTC, also a rule such as EST5.
+func isKnownZone(tz string) bool {
+	name := strings.TrimPrefix(tz, ":")
+	return name == "" || name == "UTC" || time.Local.String() != "UTC"
 }
 
 // TimeOrAge is [Time] for a flag that also takes how long ago, such as 10m.

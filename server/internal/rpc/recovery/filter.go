@@ -86,7 +86,7 @@ type candidate struct {
 
 // sizeIn returns the capacity that a message takes in a target. The state machine checks that again, but knows no messages in flight.
 func (c candidate) sizeIn(p targetDecision) amount {
-	if p.ownBatch && p.discards {
+	if p.ownBatch && p.discards && !p.bodies {
 		return amount{p.adds, max(c.bytes, c.downstream.Bytes)}
 	}
 	return amount{p.adds, c.bytes}
@@ -99,6 +99,7 @@ type targetDecision struct {
 	why              string // "": it gets the message
 	refuses          bool   // it never discards, so a recovery may wait for its subscribers
 	ownBatch         bool   // a limit of bytes would charge the message the average of its batch
+	bodies           bool   // that limit counts only its body
 	deadLetter       bool   // the message has expired, and becomes a dead letter there
 	discards         bool   // it discards at a limit
 	capacity         store.Room
@@ -284,6 +285,7 @@ func (t *targetFilter) checkLimit(c candidate, p targetDecision, d store.Durable
 			limit.InFlight = t.inFlightTo(d)
 		}
 		p.ownBatch = rules.ByteLimit > 0 && (t.virtual || limit.InFlight.Messages > 0)
+		p.bodies = t.svc.CountsBodies(d)
 		if t.full[target] || !t.fits(limit, c.sizeIn(p)) {
 			p.why, t.full[target] = whyFull, true
 		}
