@@ -81,7 +81,7 @@ func TestFlightsSurviveAWipe(t *testing.T) {
 	}
 	f.AwaitPending("flights", harness.Standard, uint64(half))
 	f.AwaitPending("flights", harness.Shared, uint64(half-half/2))
-	publishFlights(t, f, lines[half:], message.ID(half+1))
+	publishFlights(t, f, lines[half:], message.MakeID(3, 1))
 
 	for id := range receiveFlights(t, f, len(lines), "", nil) {
 		if id == 0 || int(id) > len(lines) {
@@ -129,7 +129,7 @@ func publishFlights(t *testing.T, f *harness.Fleet, lines [][]byte, first messag
 
 // receiveFlights receives and acknowledges n flights. Each must arrive once, with the
 // id under which it was published, and with its expected count. If name is empty, they
-// come from the standard durable, in order.
+// come from the standard durable, in order. It returns the numbers of their lines.
 func receiveFlights(t *testing.T, f *harness.Fleet, n int, name string, counts map[message.ID]int) map[message.ID]bool {
 	t.Helper()
 	lines, err := flights.Lines()
@@ -152,14 +152,18 @@ func receiveFlights(t *testing.T, f *harness.Fleet, n int, name string, counts m
 		if err != nil {
 			t.Fatalf("after %d flights: %v", len(got), err)
 		}
-		want, err := message.FromJSON(lines[d.ID()-1])
+		line := d.ID()
+		if line.Epoch() > 0 { // it was published after the load
+			line = message.ID(len(lines)/2 + int(line.Counter()))
+		}
+		want, err := message.FromJSON(lines[line-1])
 		if err != nil {
 			t.Fatal(err)
 		}
-		if have, err := d.Message(); err != nil || !have.Equal(want) || got[d.ID()] || d.DeliveryCount() != counts[d.ID()] || name == "" && d.ID() != last+1 {
+		if have, err := d.Message(); err != nil || !have.Equal(want) || got[line] || d.DeliveryCount() != counts[line] || name == "" && line != last+1 {
 			t.Fatalf("flight %v, after %v: %v, %v, delivered %d times before, want %v", d.ID(), last, have, err, d.DeliveryCount(), want)
 		}
-		got[d.ID()], last = true, d.ID()
+		got[line], last = true, line
 		if len(got) == n {
 			err = d.AckSync(ctx)
 		} else {

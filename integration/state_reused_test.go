@@ -19,9 +19,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// TestReusedIDs: after a backup of a cluster, messages are published, and a
-// subscriber holds some of them. Then the cluster is lost, formed again, and loaded
-// from the backup. New messages get the ids of the lost ones, in the same epoch. The
+// TestReusedIDs: a backup of a cluster is restored, messages are published, and a
+// subscriber holds some of them. Then the cluster is lost, and restored from the same
+// backup again. New messages get the ids of the lost ones, in the same epoch. The
 // subscriber acknowledges its old deliveries while there is no cluster, and
 // afterwards. That must not settle the new messages.
 func TestReusedIDs(t *testing.T) {
@@ -52,20 +52,17 @@ func TestReusedIDs(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	publishTexts(t, f, "lost", later, backedUp+1)
+	restored := message.MakeID(3, 1)
+	wipeAll(f)
+	restoreFlights(t, f, definition, file)
+	ctx = within(t, time.Minute)
+	publishTexts(t, f, "lost", later, restored)
 	held := make([]client.Delivery, later)
 	for i := range held {
 		held[i] = receiveOne(t, ctx, s)
 	}
 	alone.Store(true)
-	var wg sync.WaitGroup
-	for _, n := range f.Nodes {
-		wg.Go(n.Kill)
-	}
-	wg.Wait()
-	for _, n := range f.Nodes {
-		n.Wipe()
-	}
+	wipeAll(f)
 	for _, d := range held[:3] {
 		if err := d.Ack(); err != nil {
 			t.Fatal(err)
@@ -73,16 +70,9 @@ func TestReusedIDs(t *testing.T) {
 	}
 	waiting, patient := make(chan error, 1), within(t, 2*time.Minute)
 	go func() { waiting <- held[3].AckSync(patient) }()
-	f.StartAll()
-	f.Apply(definition)
+	restoreFlights(t, f, definition, file)
 	ctx = within(t, time.Minute)
-	if _, err := f.LoadAnywhere(ctx, &perdurepb.LoadOpen{Cluster: "flights"}, file); err != nil {
-		t.Fatal(err)
-	}
-	if err := f.Client().Admin().ResumeCluster(ctx, "flights"); err != nil {
-		t.Fatal(err)
-	}
-	publishTexts(t, f, "new", later, backedUp+1) // under the ids that were lost
+	publishTexts(t, f, "new", later, restored) // under the ids that were lost
 	alone.Store(false)
 	for _, d := range held[4:7] {
 		if err := d.Ack(); err != nil {
@@ -103,7 +93,7 @@ func TestReusedIDs(t *testing.T) {
 			}
 		}
 		m, err := d.Message()
-		if want := fmt.Sprintf("new %d", i); err != nil || string(m.Body) != want || d.ID() != message.ID(backedUp+1+i) {
+		if want := fmt.Sprintf("new %d", i); err != nil || string(m.Body) != want || d.ID() != restored+message.ID(i) {
 			t.Fatalf("message %v is %q (%v), want %q", d.ID(), m.Body, err, want)
 		}
 		if err := d.AckSync(ctx); err != nil {
@@ -112,6 +102,31 @@ func TestReusedIDs(t *testing.T) {
 	}
 	f.AwaitPending("flights", harness.Shared, 0)
 	f.AwaitPending("flights", harness.Standard, backedUp+later)
+}
+
+func wipeAll(f *harness.Fleet) {
+	var wg sync.WaitGroup
+	for _, n := range f.Nodes {
+		wg.Go(n.Kill)
+	}
+	wg.Wait()
+	for _, n := range f.Nodes {
+		n.Wipe()
+	}
+}
+
+// restoreFlights starts empty servers, and gives their cluster flights a saved state.
+func restoreFlights(t *testing.T, f *harness.Fleet, definition string, file []byte) {
+	t.Helper()
+	f.StartAll()
+	f.Apply(definition)
+	ctx := within(t, time.Minute)
+	if _, err := f.LoadAnywhere(ctx, &perdurepb.LoadOpen{Cluster: "flights"}, file); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.Client().Admin().ResumeCluster(ctx, "flights"); err != nil {
+		t.Fatal(err)
+	}
 }
 
 // publishTexts publishes messages whose ids begin with first.

@@ -116,7 +116,7 @@ func described(t *testing.T, file []byte, main, more string) (out []string) {
 		case *statefile.Store:
 			r.Name = map[string]string{main: "main", more: "more"}[r.Name]
 			stores = append(stores, r.Name)
-			out = append(out, fmt.Sprintf("store %+v", *r))
+			out = append(out, "store "+r.Name) // a loaded store continues in another epoch
 		case *statefile.Durable:
 			name := stores[r.Store] + "/" + r.Name
 			durables, r.Store = append(durables, name), 0
@@ -307,7 +307,7 @@ func (e events) retry(t *testing.T, f *harness.Fleet, cluster string) {
 		if o := p.outcome; !again.Duplicate || again.Error != nil || again.FirstId != o.FirstId || again.Count != o.Count || again.Interested != o.Interested {
 			t.Errorf("cluster %s: the batch that was stored before is %v, was %v", cluster, again, o)
 		}
-		if next.Error != nil || next.FirstId != p.outcome.FirstId+uint64(p.outcome.Count) {
+		if next.Error != nil || message.ID(next.FirstId) != message.MakeID(3, 1) {
 			t.Errorf("cluster %s: the next batch is %v, after %v", cluster, next, p.outcome)
 		}
 	}

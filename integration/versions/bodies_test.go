@@ -20,7 +20,9 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 	f.Apply(definition)
 	restartAs(program, f.Nodes...)
 	file := write(t, "queues.json", `{"queues": [{"vhost": "/", "name": "tight", "arguments": {"x-max-length-bytes": 15}}]}`)
-	refuses(t, program, f, "until perdure realm upgrade", "amqp", "import", file, "--dry-run")
+	if r := try(t, program, f, "amqp", "import", file, "--dry-run"); r.code != 3 || !strings.Contains(r.errors, "until perdure realm upgrade") {
+		t.Errorf("before the upgrade, the import ends with %d:\n%s", r.code, r.errors)
+	}
 	run(t, program, f, "realm", "upgrade", "--yes")
 	if said := run(t, program, f, "amqp", "import", file, "--yes"); strings.Contains(said, "upgrade") {
 		t.Errorf("after the upgrade, the import says:\n%s", said)
