@@ -86,16 +86,17 @@ func field(object any, key string) any {
 
 // inspection compares a realm with what release 0.2.0 found in it.
 type inspection struct {
-	t       *testing.T
-	f       *harness.Fleet
-	environ []string
-	facts   map[string][]any
-	answers map[string][]any // by command
+	t        *testing.T
+	f        *harness.Fleet
+	environ  []string
+	facts    map[string][]any
+	answers  map[string][]any // by command
+	restored fileEnds         // nil unless the stores are restored
 }
 
 func inspect(t *testing.T, f *harness.Fleet, expected string, environ ...string) *inspection {
 	t.Helper()
-	x := &inspection{t, f, environ, map[string][]any{}, map[string][]any{}}
+	x := &inspection{t, f, environ, map[string][]any{}, map[string][]any{}, nil}
 	for _, v := range packedValues(t, goldenPrevious+"expected/"+expected+".jsonl.gz") {
 		what := v.([]any)[0].(string)
 		x.facts[what] = append(x.facts[what], v.([]any)[1])
@@ -176,7 +177,9 @@ func (x *inspection) continues() {
 	x.compare("redriven", []any{field(x.ask("deadletter", "redrive", "failed")[0], "letters")})
 	x.ask("cluster", "resume", "held")
 	for _, endpoint := range []string{"orders", "views", "moved", "parcels"} {
-		x.compare("next id of "+endpoint, []any{field(x.ask("pub", endpoint, "next")[0], "first_id")})
+		what, got := "next id of "+endpoint, []any{field(x.ask("pub", endpoint, "next")[0], "first_id")}
+		x.restored.renumbered(got, x.facts[what])
+		x.compare(what, got)
 	}
 }
 
@@ -242,6 +245,7 @@ func TestPreviousGoldenBackup(t *testing.T) {
 	}
 	x := inspect(t, f, "backup", goldenAdmin...)
 	x.ask("restore", goldenPrevious+"backup")
+	x.restored = endsOfFiles(t, goldenPrevious)
 	x.contents()
 	x.continues()
 }

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"reflect"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -70,6 +71,9 @@ func compareFacts(t *testing.T, found []any, file string) {
 			spellAsBefore(fact)
 		}
 	}
+	if restoredFacts.MatchString(filepath.Base(file)) {
+		endsOfFiles(t, filepath.Dir(filepath.Dir(file))).renumbered(found, want)
+	}
 	for i := range min(len(found), len(want)) {
 		if !reflect.DeepEqual(found[i], want[i]) {
 			t.Fatalf("fact %d is\n%v\nwant\n%v", i+1, found[i], want[i])
@@ -79,6 +83,9 @@ func compareFacts(t *testing.T, found []any, file string) {
 		t.Errorf("%d facts were found, want %d", len(found), len(want))
 	}
 }
+
+// restoredFacts matches the files of facts that are about restored stores.
+var restoredFacts = regexp.MustCompile(`^(sites-)?(backup|series|state)\.`)
 
 // A matcher of the golden definition, and its spelling for a new realm.
 const oldPresence, namedPresence = `{"paid":true}`, `{"paid":{"exists":true}}`
