@@ -115,6 +115,20 @@ func TestTransactionRefusesItsCopiesBeforeItMakesThem(t *testing.T) {
 	})
 }
 
+func TestTransactionFindsAConsumerThatCameAfterItsPublish(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		ch, worker := n.channel(), n.channel()
+		ch.queue("now", "x-message-ttl", 0)
+		ch.call(method{ID: wire.TxSelect})
+		ch.publish("", "now", "early")
+		ch.queue("other") // the server has now read the publish
+		worker.consume("now")
+		ch.publish("", "now", "late")
+		ch.call(method{ID: wire.TxCommit})
+		worker.receive("early", "late")
+	})
+}
+
 func TestMessageBeyondTheByteLimitBlocksNobody(t *testing.T) {
 	onOneWith(t, ", byte_limit: 64KiB", func(t *testing.T, n *node) {
 		ch, other := n.channel().confirms(), n.channel().confirms()

@@ -64,6 +64,7 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	}
 	ch.host.View(func(t *topology.Topology) {
 		for _, p := range publishes { // a deleted queue may still have its durable
+			p.followConsumers(t)
 			if !p.native && p.delayed() == 0 && !slices.ContainsFunc(p.copies, func(c vhost.Copy) bool { return slices.ContainsFunc(c.Queues, t.Alive) }) {
 				p.copies, p.routed = nil, false
 			}
@@ -97,6 +98,21 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	ch.dropKept(publishes)
 	ch.flush()
 	return &wire.Method{ID: wire.TxCommitOK}, nil
+}
+
+// followConsumers makes the copies of a publish anew if they depend on the consumers of their queues. Those at the commit count.
+func (p *publish) followConsumers(t *topology.Topology) {
+	queued := p.copies[:len(p.copies)-p.delayed()]
+	if p.native || !slices.ContainsFunc(queued, vhost.Copy.DependsOnConsumers) {
+		return
+	}
+	var queues []string
+	for _, c := range queued {
+		queues = append(queues, c.Queues...)
+	}
+	copies, refused := p.Copies(t, slices.DeleteFunc(queues, func(id string) bool { return !t.Alive(id) }))
+	p.copies = append(copies, p.copies[len(queued):]...)
+	p.refused = p.refused || refused
 }
 
 // transact stores publishes and acknowledgements together, and waits for the store.
