@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
+	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
