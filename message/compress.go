@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -52,13 +51,16 @@ func ParseCompression(s string) (Compression, error) {
 	return 0, fmt.Errorf("%w: compression %.40q is not none, s2 or zstd", ErrValue, s)
 }
 
+// zstdCoders is how many batches zstd encodes at once, and how many it decodes. The library uses its encoders in rotation, and each
+// keeps 4 MiB. So their number must not follow the processors of the host, which say nothing about a container's memory.
+const zstdCoders = 4
+
 // zstd coders are large. In these modes they are safe for concurrent use and start no
-// goroutines, so the process has one of each. Their concurrency is set here, because
-// otherwise it would be the number of processors at this moment, and that can change.
+// goroutines, so the process has one of each.
 var (
 	zstdEncoder = lazy.Value(func() *zstd.Encoder {
 		e, err := zstd.NewWriter(nil,
-			zstd.WithEncoderConcurrency(runtime.NumCPU()),
+			zstd.WithEncoderConcurrency(zstdCoders),
 			zstd.WithEncoderLevel(zstd.SpeedFastest),
 			zstd.WithEncoderCRC(false), // the batch has its own
 			zstd.WithSingleSegment(true),
@@ -71,7 +73,7 @@ var (
 	})
 	zstdDecoder = lazy.Value(func() *zstd.Decoder {
 		d, err := zstd.NewReader(nil,
-			zstd.WithDecoderConcurrency(runtime.NumCPU()),
+			zstd.WithDecoderConcurrency(zstdCoders),
 			zstd.WithDecoderMaxMemory(MaxEncodedSize),
 			zstd.WithDecodeAllCapLimit(true), // never more than was announced
 			zstd.WithDecoderLowmem(true))
