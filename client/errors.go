@@ -340,6 +340,14 @@ func fromStatus(address string, err error) error {
 	return e
 }
 
+// fromCall is fromStatus for a call under ctx. If ctx has not ended, a proxy has cancelled the call, and that is a broken stream.
+func fromCall(ctx context.Context, address string, err error) error {
+	if s, ok := status.FromError(err); ok && s.Code() == codes.Canceled && ctx.Err() == nil {
+		err = status.Error(codes.Unavailable, s.Message())
+	}
+	return fromStatus(address, err)
+}
+
 // isRetryable reports whether the same request may succeed elsewhere or later.
 func isRetryable(err error) bool {
 	var own *ownSide

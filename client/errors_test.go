@@ -91,3 +91,15 @@ func TestErrorText(t *testing.T) {
 		t.Errorf("unknown twice: %v", err)
 	}
 }
+
+func TestCancelOfAProxyIsABrokenStream(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	reset := status.Error(codes.Canceled, "RST_STREAM with CANCEL")
+	if err := fromCall(ctx, "h:1", reset); !errors.Is(err, ErrUnavailable) || !isRetryable(err) {
+		t.Errorf("while the caller waits, the reset becomes %v", err)
+	}
+	cancel()
+	if err := fromCall(ctx, "h:1", reset); !errors.Is(err, context.Canceled) {
+		t.Errorf("after the caller has left, the reset becomes %v", err)
+	}
+}

@@ -219,7 +219,7 @@ func askAt[R any](ctx context.Context, r *router, address string, call adminCall
 		return answer, false, err
 	}
 	answer, err = call(ctx, perdurepb.NewAdminClient(p))
-	return answer, true, fromStatus(address, err)
+	return answer, true, fromCall(ctx, address, err)
 }
 
 // connected waits until a server can be reached, for as long as one try may take.

@@ -278,7 +278,7 @@ func (r *router) resolveAt(ctx context.Context, address, endpoint string) (*perd
 func (r *router) resolveOver(ctx context.Context, p *path, endpoint string) (*perdurepb.ResolveResponse, error) {
 	address := p.target.address
 	route, err := perdurepb.NewMessagesClient(p).Resolve(ctx, &perdurepb.ResolveRequest{Endpoint: endpoint, Name: r.cfg.name})
-	return route, fromStatus(address, err)
+	return route, fromCall(ctx, address, err)
 }
 
 // resolveAtLeader asks one server, through a relay if necessary. It fails unless that server says that it leads.

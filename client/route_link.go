@@ -164,7 +164,7 @@ func (l *link) reason(err error) error {
 	if err == nil {
 		err = errors.New("the stream ended")
 	}
-	return fromStatus(l.address, err)
+	return fromCall(l.ctx, l.address, err)
 }
 
 // beat returns how often to check whether a heartbeat is due, so that this side is
