@@ -119,6 +119,9 @@ func (m *Machine) planAdoption(g *staging, floor int) ([]adoption, Result) {
 			if why := to.misfit(d.name, d.dynamic, d.options.Kind, d.options.Matcher, m.level); why != "" {
 				return nil, refuse("%s", why)
 			}
+			if o == nil && !a.replaces && m.level >= LevelKeepsDurables {
+				o = to.namesake(d)
+			}
 			a.heirs = append(a.heirs, heir{to: o, from: d})
 		}
 		plan = append(plan, a)
@@ -148,6 +151,21 @@ func (s *storeState) heir(name string) *durableState {
 	return nil
 }
 
+// LevelKeepsDurables lets dynamic durables keep their ids through a load that loses nothing. Their watchers would take a new id for a deletion.
+const LevelKeepsDurables Level = 5
+
+// namesake returns the dynamic durable of s that is the same as a loaded one, or nil.
+func (s *storeState) namesake(loaded *durableState) *durableState {
+	o := s.names[loaded.name]
+	if o == nil || !o.dynamic || !loaded.dynamic {
+		return nil
+	}
+	if o.options != loaded.options || o.template != loaded.template {
+		return nil
+	}
+	return o
+}
+
 // misfit returns why s cannot take a saved durable, or "" if it can.
 func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matcher string, level Level) string {
 	switch o := s.heir(name); {
@@ -167,7 +185,7 @@ func (s *storeState) misfit(name string, dynamic bool, kind durable.Kind, matche
 // adopt moves loaded content into its store. R is that after the load already.
 func (m *Machine) adopt(a *adoption, g *staging) {
 	s, f := a.to, a.from
-	m.empty(s)
+	m.empty(s, a.heirs)
 	m.storeTrack.Touch(&s.mark, s.id)
 	s.epoch, s.counter, s.messages, s.bytes = a.epoch, a.counter, f.messages, f.bytes
 	s.noReplays = false
@@ -214,11 +232,15 @@ func (m *Machine) adopt(a *adoption, g *staging) {
 	}
 }
 
-// empty deletes the content of s. Its static durables stay, with nothing pending.
-func (m *Machine) empty(s *storeState) {
+// empty deletes the content of s. Its static durables and its heirs stay, with nothing pending.
+func (m *Machine) empty(s *storeState, heirs []heir) {
+	inherits := map[*durableState]bool{} // for look-ups only
+	for _, h := range heirs {
+		inherits[h.to] = true
+	}
 	for _, d := range m.durablesOf(s) {
 		m.dropPages(d)
-		if d.dynamic {
+		if d.dynamic && !inherits[d] {
 			m.unlink(d)
 			continue
 		}

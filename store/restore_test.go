@@ -73,3 +73,32 @@ func TestStartBehindARestoredFile(t *testing.T) {
 		t.Error("the start 6 is accepted without the first message after the restore")
 	}
 }
+
+func TestLosslessLoadKeepsDynamicDurables(t *testing.T) {
+	for _, c := range []struct {
+		what    string
+		level   Level
+		lineage uint64
+		keeps   bool
+	}{
+		{"nothing is lost", LevelKeepsDurables, 77, true},
+		{"below the level", LevelKeepsDurables - 1, 77, false},
+		{"a new lineage", LevelKeepsDurables, 0, false},
+	} {
+		t.Run(c.what, func(t *testing.T) {
+			l, _ := withThreeFlights(t)
+			l.want(OK, AppendRaise(nil, c.level))
+			id := l.want(OK, AppendCreateDurable(nil, &statepb.CreateDurable{Store: 1, Name: "mine", Kind: 2})).Durable
+			l.want(OK, AppendPublish(nil, 1, 0, 0, 0, plainBatch(t, 2, 2)))
+			l.want(OK, AppendSuspend(nil, 0))
+			file, _ := l.save()
+			manifest, list := parts(t, file, 2)
+			load := begin(7, manifest, 1, 2)
+			load.Replace, load.Stores[0].Lineage = true, c.lineage
+			l.load(load, list)
+			if d, _ := l.m.DurableByName(1, "mine"); (d.ID() == id) != c.keeps || d.Pending().Len() != 2 {
+				t.Errorf("durable %d is now %d, and has %v", id, d.ID(), d.Pending())
+			}
+		})
+	}
+}
