@@ -49,7 +49,7 @@ func (r *rig) refusesPrograms() {
 func (r *rig) beginsEmpty() {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(0, asAdmin(firstPassword))
-	expect(r.t, must(c.Admin().Status(ctx)).Problems, "to really begin empty, run perdure realm edit, and delete the last line")
+	expect(r.t, must(c.Admin().Status(ctx)).Problems, ", run perdure realm edit, and delete the last line")
 	document := bytes.TrimSpace(must(c.Admin().GetRealm(ctx, 0)).Document)
 	must(c.Admin().ApplyRealm(ctx, document[:bytes.LastIndexByte(document, '\n')], "edited"))
 	must(c.Publish(ctx, "default", &message.Message{}))

@@ -19,7 +19,7 @@ import (
 // and retry. The restore replaces that revision, and its clusters begin suspended.
 
 // beginEmpty is the way on that needs no data.
-const beginEmpty = "to really begin empty, run perdure realm edit, and delete the last line"
+const endWait = "run perdure realm edit, and delete the last line"
 
 // AwaitsData returns why the realm of a view serves no program, with the ways on, or "". v may be nil.
 func (n *Node) AwaitsData(v *catalog.View) string {
@@ -35,10 +35,10 @@ func (n *Node) AwaitsData(v *catalog.View) string {
 		return ""
 	case bytes.HasSuffix(newest.Document, []byte(firstrealm.SawServers)) || n.MayBeSecond(): // that realm has newer data than its backups
 		return waits + "a server of another realm claims its servers; keep what it has confirmed with perdure backup, and let the servers join that realm; " +
-			"if that realm is lost, run perdure restore; " + beginEmpty
+			"if that realm is lost, run perdure restore; this realm's own messages are safe, and to go on with them, " + endWait
 	case bytes.HasSuffix(newest.Document, []byte(firstrealm.SawBackups)):
 		return waits + "its setup has found the backups of another realm; run perdure restore with the place in backup_to; " +
-			beginEmpty + ", and give the servers a new backup_to"
+			"to really begin empty, " + endWait + ", and give the servers a new backup_to"
 	}
 	return ""
 }
