@@ -17,12 +17,13 @@ type SmallDisk struct {
 
 	mu struct {
 		sync.Mutex
-		size  int64 // of the disk
-		taken int64
-		files map[string]*extent
-		most  int // open files
-		open  int
-		plain bool // it cannot reserve room
+		size   int64 // of the disk
+		taken  int64
+		files  map[string]*extent
+		most   int // open files
+		open   int
+		plain  bool // it cannot reserve room
+		copies bool // see CopyOnWrite
 	}
 }
 
@@ -69,6 +70,13 @@ func (d *SmallDisk) ForbidReserving() {
 	d.mu.plain = true
 }
 
+// CopyOnWrite makes the disk one like btrfs with a snapshot: while it is full, even a write into reserved room fails.
+func (d *SmallDisk) CopyOnWrite() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	d.mu.copies = true
+}
+
 // GetDiskUsage implements vfs.FS.
 func (d *SmallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 	d.mu.Lock()
@@ -81,6 +89,9 @@ func (d *SmallDisk) GetDiskUsage(string) (vfs.DiskUsage, error) {
 func (d *SmallDisk) grow(e *extent, from, to int64) (int64, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if d.mu.copies && d.mu.taken >= d.mu.size {
+		return (to - from) / 2, syscall.ENOSPC
+	}
 	if e.gone || to <= e.bytes {
 		return to - from, nil
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"github.com/bytedance/gopkg/lang/dirtmake"
 	"github.com/cockroachdb/errors/oserror"
@@ -80,9 +81,10 @@ func (j *Journal) reuse(s *segment, spare string) error {
 		}
 		_ = s.file.Close() // it has no new content
 	}
-	back := j.opts.FS.Rename(j.path(s.name), j.path(spare))
-	if back != nil {
-		return fmt.Errorf("journal: keep %s: %w", spare, errors.Join(back, err))
+	if j.opts.FS.Rename(j.path(s.name), j.path(spare)) != nil { // the next try finds the spare deleted
+		if back := j.remove(s.name); back != nil {
+			return fmt.Errorf("journal: keep %s: %w", spare, errors.Join(back, err))
+		}
 	}
 	return markNoRoom(err)
 }
@@ -138,7 +140,7 @@ func (j *Journal) reserve(s *segment, need, ahead int64) error {
 		return nil
 	}
 	to := max(need, ahead)
-	err := s.file.Preallocate(s.room, to-s.room)
+	err := preallocate(s.file, s.room, to-s.room)
 	written := errors.Is(err, errors.ErrUnsupported) // by Reserve
 	if written || IsFull(err) || IsOutOfFiles(err) {
 		to = min(to, (need+stepBytes-1)/stepBytes*stepBytes)
@@ -157,11 +159,20 @@ func (j *Journal) reserve(s *segment, need, ahead int64) error {
 // Reserve reserves disk space for a part of a file that has no content yet. Some file
 // systems have no fallocate. There, Reserve writes zeros.
 func Reserve(file vfs.File, off, length int64) error {
-	err := file.Preallocate(off, length)
+	err := preallocate(file, off, length)
 	if errors.Is(err, errors.ErrUnsupported) {
 		return writeZeros(file, off, off+length)
 	}
 	return err
+}
+
+// preallocate repeats a call that a signal has interrupted. Pebble does not.
+func preallocate(file vfs.File, off, length int64) error {
+	for {
+		if err := file.Preallocate(off, length); !errors.Is(err, syscall.EINTR) {
+			return err
+		}
+	}
 }
 
 var zeros [4 << 10]byte
@@ -376,11 +387,8 @@ func (j *Journal) recycle(name string) error {
 	f.RUnlock()
 	spare := j.nameSpare()
 	err := j.opts.FS.Rename(j.path(name), j.path(spare))
-	if err != nil && !keep {
-		return j.remove(name) // a full disk may have no room for a name
-	}
 	if err != nil {
-		return fmt.Errorf("journal: keep %s as %s: %w", name, spare, err)
+		return j.remove(name) // a full disk may have no room for a name
 	}
 	// Otherwise a crash could give the file its former name back, with other content.
 	if j.syncDir() != nil {

@@ -68,7 +68,7 @@ func (j *Journal) createSpare(name string, room int64) error {
 		return markNoRoom(fmt.Errorf("journal: create %s: %w", name, err))
 	}
 	if room > 0 {
-		_ = file.Preallocate(0, room) // an append reserves what it needs, and reports a failure
+		_ = preallocate(file, 0, room) // an append reserves what it needs, and reports a failure
 	}
 	return file.Close()
 }

@@ -154,6 +154,17 @@ type diskFile struct {
 	vfs.File
 	disk *disk
 	name string
+	// plain says that the file system has no fallocate. The journal then reserves room with zeros, and must learn of a full disk.
+	plain atomic.Bool
+}
+
+// again is [disk.again] for a write. btrfs and ZFS write each change to new blocks, so even reserved room can be missing.
+// The journal cannot take back a part of an append, so such a write waits, as those of Pebble's log do.
+func (f *diskFile) again(err error, tries int) bool {
+	if isSegment(f.name) && !f.plain.Load() {
+		return f.disk.again(journalDir, err, tries)
+	}
+	return f.disk.again(f.name, err, tries)
 }
 
 func (f *diskFile) fail(what string, err error) {
@@ -166,14 +177,18 @@ func (f *diskFile) Preallocate(off, length int64) error {
 	if isLogFile(f.name) {
 		return nil
 	}
-	return f.File.Preallocate(off, length)
+	err := f.File.Preallocate(off, length)
+	if errors.Is(err, errors.ErrUnsupported) {
+		f.plain.Store(true)
+	}
+	return err
 }
 
 // Write implements vfs.File. A full disk is not fatal while Pebble rewrites
 // tables: it tries again, and collecting may have made room.
 func (f *diskFile) Write(p []byte) (int, error) {
 	n, err := f.File.Write(p)
-	for tries := 0; err != nil && f.disk.again(f.name, err, tries); tries++ {
+	for tries := 0; err != nil && f.again(err, tries); tries++ {
 		var more int
 		more, err = f.File.Write(p[n:])
 		n += more
@@ -188,7 +203,7 @@ func (f *diskFile) Write(p []byte) (int, error) {
 // WriteAt implements vfs.File.
 func (f *diskFile) WriteAt(p []byte, off int64) (int, error) {
 	n, err := f.File.WriteAt(p, off)
-	for tries := 0; err != nil && f.disk.again(f.name, err, tries); tries++ {
+	for tries := 0; err != nil && f.again(err, tries); tries++ {
 		var more int
 		more, err = f.File.WriteAt(p[n:], off+int64(n))
 		n += more

@@ -36,7 +36,7 @@ const (
 
 // again reports whether to retry an operation on a file that failed with err. If the
 // engine has no reserve left, again waits first. It does not wait while the engine
-// opens existing data, nor for files of the journal, which would hold its locks meanwhile.
+// opens existing data, nor for files of the journal, which would hold its locks meanwhile; but see [diskFile.again].
 func (d *disk) again(name string, err error, tries int) bool {
 	if d.gives(err) {
 		return true

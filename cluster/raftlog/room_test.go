@@ -3,6 +3,7 @@ package raftlog
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"sync"
 	"syscall"
@@ -239,6 +240,38 @@ func TestAppendWaitsForRoom(t *testing.T) {
 	r.disk.Resize(16 << 20)
 	<-done
 	r.checkpoint(0)
+}
+
+// The journal copies a small entry, and writes a large one from its own memory.
+func TestWriteIntoReservedRoomWaits(t *testing.T) {
+	for _, size := range []int{100, 32 << 10} {
+		logger, waits := newSignal(t, "waits for room")
+		r := newRoomRig(t, Sync, 16<<20, logger)
+		r.append(1, 100)
+		r.disk.CopyOnWrite()
+		r.disk.Resize(0)
+		done := make(chan struct{})
+		go func() {
+			defer close(done)
+			r.append(2, size)
+		}()
+		<-waits
+		r.disk.Resize(16 << 20)
+		<-done
+		if err := r.e.Close(); err != nil {
+			t.Fatal(err)
+		}
+		r.open()
+		entries, err := r.l.Entries(2, 4, math.MaxUint64)
+		if err != nil || len(entries) != 2 {
+			t.Fatalf("%d entries come back: %v", len(entries), err)
+		}
+		for _, e := range entries {
+			if !strings.HasSuffix(string(e.GetData()), strings.Repeat("x", size)) {
+				t.Errorf("entry %d has other data", e.GetIndex())
+			}
+		}
+	}
 }
 
 // A server that stops does not wait for disk space without limit: the process ends.

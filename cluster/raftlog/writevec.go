@@ -14,9 +14,12 @@ import (
 
 // WriteVec implements journal.Vectored.
 func (f *diskFile) WriteVec(pieces [][]byte, off int64) (int, error) {
-	call := f.disk.calls.begin()
-	n, err := writeVec(f.File, pieces, off)
-	call.end()
+	n, err := f.writeRest(pieces, off)
+	for tries := 0; err != nil && f.again(err, tries); tries++ {
+		var more int
+		more, err = f.writeRest(pieces, off+int64(n))
+		n += more
+	}
 	f.disk.written.Add(uint64(n))
 	if err != nil {
 		f.fail("write", err)
@@ -24,9 +27,29 @@ func (f *diskFile) WriteVec(pieces [][]byte, off int64) (int, error) {
 	return n, err
 }
 
-// writeTogether is WriteAt of all pieces.
+// writeRest makes one attempt, and leaves in pieces what it has not written.
+func (f *diskFile) writeRest(pieces [][]byte, off int64) (int, error) {
+	defer f.disk.calls.begin().end()
+	return writeVec(f.File, pieces, off)
+}
+
+// writeTogether is WriteAt of all pieces. It leaves in pieces what it has not written.
 func writeTogether(file vfs.File, pieces [][]byte, off int64) (int, error) {
-	return file.WriteAt(bytes.Join(pieces, nil), off)
+	n, err := file.WriteAt(bytes.Join(pieces, nil), off)
+	consume(pieces, n)
+	return n, err
+}
+
+// consume removes the first n bytes from pieces, and returns those from the first one that is not empty.
+func consume(pieces [][]byte, n int) [][]byte {
+	for len(pieces) > 0 && n >= len(pieces[0]) {
+		n -= len(pieces[0])
+		pieces[0], pieces = nil, pieces[1:]
+	}
+	if n > 0 {
+		pieces[0] = pieces[0][n:]
+	}
+	return pieces
 }
 
 // slowShrink is the time of one step from which a file is better removed at once. Otherwise a slow disk would stay full for long.

@@ -9,7 +9,7 @@ import (
 const maxPieces = 1024
 
 // writeVec writes pieces at off without putting them together, if file is one of
-// the system's. It uses up the slice.
+// the system's. It leaves in pieces what it has not written.
 func writeVec(file vfs.File, pieces [][]byte, off int64) (int, error) {
 	fd := file.Fd()
 	if fd == vfs.InvalidFd {
@@ -25,13 +25,7 @@ func writeVec(file vfs.File, pieces [][]byte, off int64) (int, error) {
 			return total, err
 		}
 		total += n
-		for len(pieces) > 0 && n >= len(pieces[0]) {
-			n -= len(pieces[0])
-			pieces = pieces[1:]
-		}
-		if n > 0 {
-			pieces[0] = pieces[0][n:]
-		}
+		pieces = consume(pieces, n)
 	}
 	return total, nil
 }

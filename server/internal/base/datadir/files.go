@@ -29,7 +29,9 @@ func Prepare(key, dir string) error {
 		return fmt.Errorf("%s: cannot create %s: %w; create its parent, or choose another --%[1]s", key, dir, err)
 	}
 	probe, err := os.CreateTemp(dir, ".probe-*")
-	if errors.Is(err, syscall.EROFS) {
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) {
+		return nil // a server starts on a full disk, with the room that its logs have reserved
+	} else if errors.Is(err, syscall.EROFS) {
 		return fmt.Errorf("%s: %s cannot be written: %w; mount the file system for writing, or choose another --%[1]s", key, dir, err)
 	} else if err != nil {
 		return fmt.Errorf("%s: %s cannot be written: %w; choose another --%[1]s, or change its owner to %[4]s", key, dir, err, ownUser())
