@@ -201,6 +201,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	})
 	s.host = inproc.New(pr, s.meter, s.tls, s.guard, s.realm, s.relay, h.Refusals.Add)
 	s.host.MemoryRefusal = s.finder.MemoryRefusal
+	s.host.HasFullDisks = s.finder.HasFullDisks
 	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
 
 	h.Reporter = report.New(report.Options{

@@ -2,7 +2,7 @@
 
 .PHONY: help-all cross race watermill amqp amqp-differential amqp-delayed amqp-scale chaos-packages rehearsal disasters starved buckets members
 .PHONY: moves decay decay-cost fuzz storm soak long-soak poison fencing takeover urgent priorities links sites scaling ways greedy guards backlogs
-.PHONY: unguarded polls flights bench-packages figures figures-smoke figures-render newest-grpc images manifests vulncheck deploy-check deploy-all chart-upgrade
+.PHONY: filesystems unguarded polls flights bench-packages figures figures-smoke figures-render newest-grpc images manifests vulncheck deploy-check deploy-all chart-upgrade
 
 GREEDY := $(or $(TMPDIR),/tmp)/perdure-greedy
 
@@ -121,8 +121,11 @@ guards: ## every route under every misuse at a server with 1 GiB: each kind with
 	go test -tags integration ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s $(ARGS)
 	go test -tags integration ./integration/greedy -run TestGuards/all_at_once -v -count 1 -timeout 1h -stay 5s -mixed $(ARGS)
 
-backlogs: ## servers under a memory cap: each kind of backlog, broadcasts, 2,000 idle workers, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
+backlogs: ## servers under a memory cap: each kind of backlog, every call with a body, broadcasts, 2,000 idle workers, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
 	go test -tags integration,disks ./integration/greedy -run UnderMemoryCap -v -count 1 -timeout 2h -backlogs
+
+filesystems: ## servers on full ext4, XFS and btrfs; needs root, xfsprogs and btrfs-progs
+	go test -tags integration,disks ./integration -run FullDiskDrains -v -count 1 -timeout 1h -filesystems ext4,xfs,btrfs
 
 unguarded: ## each kind of misuse fails against a server that is built without its guard
 	go test -tags integration ./integration/greedy -run NeedsItsGuard -v -count 1 -timeout 1h -unguarded

@@ -268,6 +268,7 @@ func (g *gateway) runVirtualHost(v *virtualHost) error {
 	}
 	h, err := vhost.Open(v.ctx, c, vhost.Options{
 		ShortOfMemory: g.server.ShortOfMemory,
+		HasFullDisks:  func() bool { return g.server.HasFullDisks(v.Topology) },
 		Unrouted:      func(exchange, key string) { g.noteUnrouted(v.Name, exchange, key) },
 
 		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: g.server.Name(), Logger: g.server.Logger(),

@@ -37,6 +37,8 @@ import (
 type Host struct {
 	// MemoryRefusal returns why the store of an endpoint refuses messages for lack of memory, or "". It does not block.
 	MemoryRefusal func(endpoint string) string
+	// HasFullDisks reports whether a disk of the cluster of an endpoint is nearly full. It does not block.
+	HasFullDisks func(endpoint string) bool
 
 	process *process.Process
 	meter   *meter.Meter

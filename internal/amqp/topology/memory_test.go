@@ -30,3 +30,19 @@ func TestLargeTopologyStopsWhileMemoryIsShort(t *testing.T) {
 	short = false
 	declares("new")
 }
+
+func TestLargeTopologyStopsOnAFullDisk(t *testing.T) {
+	s := newStored(t)
+	s.HasFullDisks = func() bool { return true }
+	e := s.Edit("door", s.newID)
+	if err := e.declare(Declaration{Name: "old"}); err != nil {
+		t.Fatal(err)
+	}
+	e.bytes += onFullDisks
+	checkError(t, e.declare(Declaration{Name: "new"}), wire.PreconditionFailed, "nearly full")
+	for _, d := range []Declaration{{Name: "old"}, {Name: "replies", AutoDelete: true}} {
+		if err := e.declare(d); err != nil {
+			t.Errorf("a worker does not get queue %s: %v", d.Name, err)
+		}
+	}
+}

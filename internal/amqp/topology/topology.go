@@ -45,6 +45,8 @@ func place[K comparable, V any](m map[K]V, key K, v V, present bool) {
 type Topology struct {
 	// ShortOfMemory, if set, reports whether the server is short of memory, and returns its limit.
 	ShortOfMemory func() (short bool, limit uint64)
+	// HasFullDisks, if set, reports whether a disk that keeps the topology is nearly full.
+	HasFullDisks func() bool
 
 	name    string
 	entries map[string]string

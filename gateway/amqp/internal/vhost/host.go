@@ -39,6 +39,8 @@ type Options struct {
 	Level func() uint32
 	// ShortOfMemory is [topology.Topology.ShortOfMemory].
 	ShortOfMemory func() (short bool, limit uint64)
+	// HasFullDisks is [topology.Topology.HasFullDisks].
+	HasFullDisks func() bool
 }
 
 // Host is a virtual host as one gateway sees it. Many goroutines may use it at once.
@@ -94,7 +96,7 @@ func Open(ctx context.Context, c *client.Client, o Options) (*Host, error) {
 	h.waitlist = newWaitlist()
 	h.ctx, h.stop = context.WithCancel(ctx)
 	h.view.Topology, h.view.advanced, h.view.watchers = topology.New(o.Name), make(chan struct{}), map[string]map[*func()]struct{}{}
-	h.view.ShortOfMemory = o.ShortOfMemory
+	h.view.ShortOfMemory, h.view.HasFullDisks = o.ShortOfMemory, o.HasFullDisks
 	h.repeat("follow the topology", h.follow)
 	if o.JoinGroup {
 		h.repeat("keep the virtual host", h.runMember)

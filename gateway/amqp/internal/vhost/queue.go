@@ -166,3 +166,12 @@ func (h *Host) Commit(ctx context.Context, tx *client.Tx) ([]client.Receipt, err
 	}
 	return receipts, err
 }
+
+// AwaitLog returns when the cluster has stored all commands that its leader has issued before. It changes nothing.
+func (h *Host) AwaitLog(ctx context.Context) error {
+	_, err := h.c.Tx().NoWait().ExpectLast(h.Messages, 0).Commit(ctx)
+	if errors.Is(err, client.ErrOutcomeUnknown) || errors.Is(err, client.ErrTimeout) || errors.Is(err, client.ErrUnavailable) {
+		return err
+	}
+	return ctx.Err() // a refusal is an answer too
+}

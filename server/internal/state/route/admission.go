@@ -60,12 +60,23 @@ func (t *Target) Admit(w Write) *fault.Fault {
 
 // Shortage is the part of Admit that concerns disks and memory. It is for forecasts, which write nothing.
 func (t *Target) Shortage(w Write) *fault.Fault {
+	f := t.memoryRefusal(w)
 	if admission[w].disk {
-		if f := t.diskRefusal(); f != nil {
-			return f
-		}
+		f = cmp.Or(t.diskRefusal(), f)
 	}
-	return t.memoryRefusal(w)
+	return t.exceptTopology(w, f)
+}
+
+// exceptTopology lets a gateway write the topology of a virtual host in any shortage. It must do that to begin a consumer, or to delete a queue.
+// The gateway itself keeps a large topology from growing meanwhile.
+func (t *Target) exceptTopology(w Write, f *fault.Fault) *fault.Fault {
+	if f == nil || admission[w].refused != "" || w == RequiredLoad {
+		return f
+	}
+	if t.keepsTopology() {
+		return nil
+	}
+	return f
 }
 
 // A memoryRule reports whether the shortage of one server stops a write. s may be nil.

@@ -22,6 +22,17 @@ func (t *Target) diskRefusal() *fault.Fault {
 	return nil
 }
 
+// HasFullDisks reports whether a disk of the cluster of an endpoint is nearly full. Any server can tell.
+func (fd *Finder) HasFullDisks(endpoint string) bool {
+	v := fd.Realm.View()
+	e, ok := v.Endpoints[endpoint]
+	if !ok {
+		return false
+	}
+	c, _ := v.Store(e.StoreID)
+	return c != nil && len(fd.WithoutRoom(c)) > 0
+}
+
 // Room describes the disks of a cluster that are nearly full, and reports whether its
 // leader refuses new messages for that reason. why is "" if all have room.
 func (fd *Finder) Room(c *catalog.ClusterView, leader string) (why string, refuses bool) {

@@ -25,8 +25,6 @@ func (t *Target) memoryRefusal(w Write) *fault.Fault {
 		return nil
 	case row.refused != "":
 		return noMemory("cluster "+t.Cluster.Name+" takes no "+row.refused, server)
-	case t.keepsTopology():
-		return nil
 	}
 	return noMemory("store "+t.Store.Name+" takes no messages", server)
 }
@@ -43,7 +41,7 @@ func (fd *Finder) MemoryRefusal(endpoint string) string {
 	if t.Store == nil {
 		return ""
 	}
-	if f := t.memoryRefusal(Publish); f != nil {
+	if f := t.exceptTopology(Publish, t.memoryRefusal(Publish)); f != nil {
 		return f.Text
 	}
 	return ""
@@ -86,7 +84,7 @@ func (t *Target) shortServer(stops memoryRule) string {
 	return ""
 }
 
-// keepsTopology reports whether the target's store has the topology of a virtual host. A gateway must write there to delete a queue.
+// keepsTopology reports whether the target's store has the topology of a virtual host.
 func (t *Target) keepsTopology() bool {
 	host := t.finder.Realm.View().Realm.VirtualStores()[t.Store.Name]
 	if host == nil {
