@@ -27,6 +27,8 @@ var differences = map[string]string{
 	"client/TestTableTakesNoValueOfAnIndependentMap": "it expects a table to fail beside an independent map, and the table now skips the puts",
 	"client/TestStorageClasses":                      "it counts stores, and each part now has a built-in one",
 	"client/TestManaging":                            "it counts stores, and replaces text in the stored definition, which now has the safe defaults written out",
+	"client/TestRevisionsFromBeforeARestore":         "it expects a restored store to give a revision again, which could then name another value",
+	"client/TestIDsRiseWithoutSurvivors":             "it expects a restored store to continue with the next id; its ids still rise",
 	"client/TestRaiseLevels":                         "it expects level 4 to be the newest",
 	"client/TestRealmCalls":                          "its fake server expects the method that deletes, which ApplyRealm now calls only with AllowDelete",
 	"client/TestEarlierServerIsNamed":                "its fake server of an early release lacks the method that ApplyRealm now calls",
