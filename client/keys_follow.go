@@ -72,6 +72,16 @@ func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysReques
 	return l, nil
 }
 
+// next waits for a frame. It skips those with which a server learns that its gateway has read a large value.
+func (l *keysLink) next() (*perdurepb.WatchKeysResponse, error) {
+	for {
+		r, err := awaitFrame(l.link, l.stream)
+		if r.GetRoomBytes() == 0 {
+			return r, err
+		}
+	}
+}
+
 func tooOldForKeys(err error, address string) error {
 	return tooOld(err, ErrInternal, "server %s runs an earlier version, which has no last-value and map durables; upgrade it", address)
 }
@@ -154,7 +164,7 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 func (f *follower) serve(l *keysLink) error {
 	defer l.end()
 	for {
-		r, err := awaitFrame(l.link, l.stream)
+		r, err := l.next()
 		if err != nil {
 			if err = l.reason(err); f.again(err) {
 				return reopening{err}

@@ -153,7 +153,7 @@ func (r *ranging) serve(l *keysLink) error {
 	// Earlier servers send the keys in any order while they change, and then the changes.
 	ordered, found := l.opened.GetDurableId() != 0, map[string]*perdurepb.KeyedValue{}
 	for whole := false; !whole; {
-		frame, err := awaitFrame(l.link, l.stream)
+		frame, err := l.next()
 		if errors.Is(err, io.EOF) {
 			return &Error{Reason: "UNAVAILABLE", Retryable: true, Message: "the server ended the stream early"}
 		}

@@ -31,7 +31,7 @@ func (f *tableFeed) mirror(l *keysLink) error {
 	rows := newTableRows(&tablepb.Begin{Store: o.Store, KeyField: o.KeyField, LastValues: f.durable, Lineage: o.Lineage})
 	var encoder rowEncoder
 	for {
-		r, err := awaitFrame(l.link, l.stream)
+		r, err := l.next()
 		if err != nil {
 			return l.reason(err)
 		}

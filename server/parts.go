@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/listeners"
+	"github.com/perdure/perdure/server/internal/base/memory"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/streaming"
@@ -117,7 +118,8 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.wakeReconciler = wake
 	s.tracing = traces.Open(ctx, pr, c.TraceEndpoint)
 	s.meter = meter.NewDivided(pr.Memory.Limit.Divisor(), pr.LimitLog(pr.ClientLog))
-	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, streaming.MaxStreamsInAll))
+	s.meter.SetPlaces(meter.Polls, int64(min(meter.MostWaiting, pr.Memory.Limit.Count(memory.PerWaiting, meter.MostWaiting))))
+	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, pr.Memory.Limit.Count(memory.PerStream, streaming.MaxStreamsInAll/2*3)))
 	s.peers = peers.New(pr, c.Data)
 	s.peers.HoldLevel = c.HoldLevel
 	s.peers.Raised.Store(s.engines.StoredLevel() > 0)
@@ -152,7 +154,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 
 	saved := states.New(states.Options{
 		Server: c.Name, Dir: c.stateDir(), LogDir: c.Data, Logger: loglevel.Of(pr.Logger, loglevel.States), Events: pr.Events,
-		Realm: s.realm.Watch, Register: s.streams.Add, Go: pr.Spawn, Memory: &pr.Memory,
+		Realm: s.realm.Watch, Register: s.streams.AddOwn, Go: pr.Spawn, Memory: &pr.Memory,
 		Appended: func() uint64 { return s.services.Appended() },
 	})
 	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)

@@ -210,6 +210,7 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 	pr, peerAddr := s.process, servers.Addr().String()
 	s.clientAddr, s.opsAddr = clients.Addr().String(), operators.Addr().String()
 	mostClients, mostOperators := listeners.MostConnections()
+	mostClients = min(mostClients, pr.Memory.Limit.Count(memory.PerConnection, mostClients))
 	s.clients = listeners.NewBounded(clients, mostClients, pr.LimitLog(pr.ClientLog.With("listener", "clients")))
 	self := catalog.Server{
 		Name: pr.Name, Region: s.config.Region,

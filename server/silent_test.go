@@ -239,7 +239,7 @@ func TestWindow(t *testing.T) {
 func TestStreamsAfterTheEnd(t *testing.T) {
 	s := streaming.NewStreams(10)
 	var told []error
-	release, err := s.Add(func(err error) { told = append(told, err) })
+	release, err := s.AddOwn(func(err error) { told = append(told, err) })
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -249,7 +249,7 @@ func TestStreamsAfterTheEnd(t *testing.T) {
 		t.Errorf("told %v", told)
 	}
 	release()
-	if _, err := s.Add(func(error) {}); !errors.Is(err, over) {
+	if _, err := s.AddOwn(func(error) {}); !errors.Is(err, over) {
 		t.Errorf("a stream after the end: %v", err)
 	}
 }

@@ -20,8 +20,10 @@ import (
 func (n *node) browseUnread(to *node) {
 	n.t.Helper()
 	const size, each = 4 << 20, 8
+	ended := func() int { return strings.Count(n.log.String()+to.log.String(), "ended requests") }
+	before := ended()
 	ctx, cancel := context.WithCancel(n.t.Context())
-	n.t.Cleanup(cancel)
+	defer cancel()
 	for range meter.Limit / size / each * 3 / 2 {
 		conn := dialGRPC(n.t, n.ClientAddr(), grpc.WithStaticStreamWindowSize(64<<10), grpc.WithStaticConnWindowSize(64<<10))
 		var cc grpc.ClientConnInterface = conn
@@ -35,7 +37,10 @@ func (n *node) browseUnread(to *node) {
 		}
 	}
 	n.until("it has ended some that do not read", func() bool {
-		return strings.Contains(n.log.String(), "ended a connection") && n.meter.Held() <= meter.Limit
+		if held := n.meter.Held(); held > 2*meter.Limit {
+			n.t.Fatalf("it holds %d MiB", held>>20)
+		}
+		return ended() > before && n.meter.Held() <= meter.Limit
 	})
 }
 

@@ -2,6 +2,7 @@ package amqp
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -108,7 +109,7 @@ func (a *inputMemory) reserve(ctx context.Context, n int64) error {
 	if a.mu.unfinished+n-a.mu.padding > maxUnfinished {
 		return errUnfinished
 	}
-	for ctx.Err() == nil && !a.fits(ctx, a.mu.bytes+n) {
+	for ctx.Err() == nil && !a.fits(ctx, a.mu.bytes+n, 0) {
 	}
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -127,11 +128,11 @@ func (a *inputMemory) pad(n int64) {
 	a.mu.padding += n
 }
 
-// grow waits for room for n more bytes of a message that the gateway has read. It reports false if ctx has ended first.
-func (a *inputMemory) grow(ctx context.Context, n int64) bool {
+// grow waits for room for n more bytes of a message that the gateway has read, and that has held bytes. It reports false if ctx has ended first.
+func (a *inputMemory) grow(ctx context.Context, held, n int64) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for !a.fits(ctx, a.mu.bytes+n) {
+	for !a.fits(ctx, a.mu.bytes+n, held) {
 		if ctx.Err() != nil {
 			return false
 		}
@@ -140,8 +141,11 @@ func (a *inputMemory) grow(ctx context.Context, n int64) bool {
 	return true
 }
 
-// fits asks the meter for so many bytes in all. It releases the lock while it waits.
-func (a *inputMemory) fits(ctx context.Context, bytes int64) bool {
+var errGaveWay = wire.Errorf(wire.ResourceError, "the server has too little memory for all large transactions and messages that are under way, "+
+	"so this connection gives way; what it has not committed is not stored. Connect again, and repeat that")
+
+// fits asks the meter for so many bytes in all. It releases the lock while it waits. own is the part of the finished bytes that waits with the caller.
+func (a *inputMemory) fits(ctx context.Context, bytes, own int64) bool {
 	r := a.mu.request
 	if bytes <= meter.FreeBytes || r != nil && (bytes <= r.Held()+spareBytes || a.mu.holding == nil && r.Fits(bytes)) || a.c.isDirect() {
 		return true
@@ -157,15 +161,22 @@ func (a *inputMemory) fits(ctx context.Context, bytes int64) bool {
 	}
 	a.mu.holding = make(chan struct{})
 	a.watch(0) // the client now waits for the server
+	hold := (*meter.Request).Hold
+	if a.mu.bytes <= a.mu.unfinished+own { // the cluster will free none of them
+		hold = (*meter.Request).Extend
+	}
 	a.mu.Unlock()
 	var err error
 	if r == nil {
 		r, err = a.begin(meter.Works)
 	}
 	if err == nil {
-		err = r.Hold(ctx, bytes)
+		err = hold(r, ctx, bytes)
 	}
-	if err != nil {
+	if errors.Is(err, meter.ErrGaveWay) {
+		a.c.fail(errGaveWay)
+	}
+	if r == nil { // it has no place. A wait for memory takes its time, and continues at once, or the meter would take the connection for running
 		select {
 		case <-time.After(100 * time.Millisecond):
 		case <-ctx.Done():

@@ -188,7 +188,7 @@ var errNoCopies = wire.Errorf(wire.ConnectionForced, "the connection ends, and i
 func (ch *channel) awaitCopies(p *publish, bytes int64) error {
 	r := &p.reserved
 	if r.share == nil {
-		if !ch.conn.inputMemory.grow(ch.conn.publishContext(), bytes-r.bytes) {
+		if !ch.conn.inputMemory.grow(ch.conn.publishContext(), p.cost, bytes-r.bytes) {
 			return errNoCopies
 		}
 		p.cost += bytes - r.bytes

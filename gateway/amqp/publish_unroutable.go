@@ -10,6 +10,7 @@ import (
 
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/wire"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/metrics"
 )
 
@@ -120,6 +121,26 @@ func (ch *channel) reportRoute(p *publish) {
 			return wire.AppendContent(wire.AppendMethod(dst, ch.number, m), ch.number, p.Encoded, p.Body, ch.conn.frameMax)
 		})
 	}
+}
+
+// reserveReturns waits until the large messages that reportRoute will return have room among the deliveries. Call it without the lock.
+// The output counts them itself from then on.
+func (ch *channel) reserveReturns(run []*publish) (release func()) {
+	var bytes int64
+	for _, p := range run {
+		if p.mandatory && !p.routed {
+			bytes += int64(len(p.Body))
+		}
+	}
+	if !meter.Large(bytes) {
+		return func() {}
+	}
+	c := ch.conn
+	release, err := c.gateway.server.Meter().Feed(meter.Delivers, c.inputMemory.party).Hold(c.ctx, bytes)
+	if err != nil { // the connection has ended, so its output takes nothing
+		return func() {}
+	}
+	return release
 }
 
 func isReplyQueue(name string) bool {

@@ -88,6 +88,7 @@ func (ch *channel) commit(*wire.Method) (*wire.Method, error) {
 	} else if err != nil {
 		return nil, fmt.Errorf("the transaction has no effect: %w", err)
 	}
+	defer ch.reserveReturns(publishes)()
 	ch.mu.Lock()
 	ch.mu.state.Committed()
 	ch.apply(settlements)

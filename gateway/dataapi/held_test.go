@@ -407,12 +407,12 @@ func TestAWatchTakesRoomBeforeItLoadsAValue(t *testing.T) {
 		n, _ := withValues(t, 1, "a")
 		answer := n.balancer(4 << 20).open("GET " + values + "/watch")
 		time.Sleep(time.Second)
-		free, before := n.occupy(storeShare), n.Traffic()
+		n.fillRoom(meter.Delivers, 2*time.Second)
+		before := n.Traffic()
 		n.putLarge(client.WithCompression(message.CompressZstd))
 		if time.Sleep(time.Second); n.Traffic()-before > 1<<19 {
 			t.Error("the watch has sent the value without room")
 		}
-		free()
 		must(io.CopyN(io.Discard, answer.Body, 1<<20))
 	})
 }
@@ -423,16 +423,16 @@ func TestBothServersOfARelayedWatchTakeRoom(t *testing.T) {
 		host, relay := elsewhere(t)
 		answer := relay.balancer(4 << 20).open("GET " + values + "/watch")
 		for _, packing := range packings {
-			for _, full := range []*node{host, relay} {
+			for full, room := range map[*node]meter.Kind{host: meter.Relays, relay: meter.Delivers} {
 				time.Sleep(time.Second)
-				free, before, own := full.occupy(storeShare), relay.Traffic(), int64(1<<20)
+				full.fillRoom(room, 2*time.Second)
+				before, own := relay.Traffic(), int64(1<<20)
 				if host.putLarge(packing...); packing != nil {
 					own = 0
 				}
 				if time.Sleep(time.Second); relay.Traffic()-before-own > 1<<19 {
 					t.Errorf("%d bytes have moved while %s had no room", relay.Traffic()-before-own, full.Config.Name)
 				}
-				free()
 				must(io.CopyN(io.Discard, answer.Body, 1<<20))
 				eventually(t, "the idle watch holds nothing", func() bool { return host.held()+relay.held() == 0 })
 			}

@@ -3,7 +3,7 @@ package chaos
 var workloads = []workload{
 	plain, pipeline, bank, registers, keyed, jobs, fenced, timed, history, values, requests, rows, steps, steady, sparse, purged, console,
 	leased, once, overHTTP, subjects, unwanted, priorities, queues, overAMQP, unconfirmed, parked, exchanges, moves, policies, forgotten, mesh, hub, packages,
-	independentMaps, compressed, named, defaults, rotation, edges,
+	independentMaps, compressed, named, defaults, rotation, edges, large,
 }
 
 var faults = []fault{

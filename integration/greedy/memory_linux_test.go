@@ -138,7 +138,7 @@ func startCapped(t *testing.T, definition string, caps ...int) *cappedFleet {
 	f.Fleet = harness.New(t, len(caps))
 	f.Tolerate("short of memory")
 	for i, n := range f.Nodes {
-		n.Program = f.groups[i].script
+		n.Program, n.ServesAMQPAPI = f.groups[i].script, true
 	}
 	f.ServeHTTP()
 	f.ServeAMQP()

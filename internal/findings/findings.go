@@ -6,6 +6,7 @@ const (
 	DiskSlow     = "disk-slow"
 	CutOff       = "cut-off"
 	Memory       = "memory"
+	CallsWait    = "calls-wait"
 	BackupFailed = "backup-failed"
 	VirtualHost  = "virtual-host"
 	LinkStalled  = "link-stalled"

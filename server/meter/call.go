@@ -35,6 +35,7 @@ type Call struct {
 	public  bool // it needs no credentials
 	extra   bool // and is not the only such call of its connection
 	over    bool
+	after   func() // see afterEnd
 
 	sent perdurepb.Counted // of the goroutine that sends
 }
@@ -209,12 +210,48 @@ func (c *Call) Left() bool {
 	return c.out.held == 0
 }
 
-// Room waits until there is room for data that the caller is about to load and send, and until
-// the client has shown that it reads. It returns an error if ctx ends before. A client
-// that has read much, and everything, waits only if clients hold twice as much as the limit.
-func (c *Call) Room(ctx context.Context) error { return c.RoomFor(ctx, &Consumer{}) }
+// AwaitLeft returns when everything has left that was sent. It returns an error if ctx ends before.
+func (c *Call) AwaitLeft(ctx context.Context) error {
+	if c == nil {
+		return nil
+	}
+	for ctx.Err() == nil {
+		c.conn.mu.Lock()
+		if c.out.held == 0 {
+			c.conn.mu.Unlock()
+			return nil
+		}
+		less := c.conn.await()
+		c.conn.mu.Unlock()
+		select {
+		case <-less:
+		case <-ctx.Done():
+		}
+		c.conn.awaited()
+	}
+	return context.Cause(ctx)
+}
 
-// RoomFor is Room for a consumer, which learns of a wait for the other clients.
+// afterEnd calls f when gRPC keeps nothing of the call any more. A call has one such function.
+func (c *Call) afterEnd(f func()) {
+	c.conn.mu.Lock()
+	defer c.conn.mu.Unlock()
+	c.after = f
+	if c.over || c.conn.gone {
+		c.ended()
+	}
+}
+
+// ended starts the function of afterEnd. The caller has locked conn.mu, which that function must not wait for.
+func (c *Call) ended() {
+	if c.after != nil {
+		go c.after()
+		c.after = nil
+	}
+}
+
+// RoomFor waits until the client has shown that it reads, and until all clients together hold no more than the limit. It reserves nothing: a [Feed]
+// does. A client that has read much, and everything, waits only if clients hold twice as much. The consumer learns of a wait for the other clients.
 func (c *Call) RoomFor(ctx context.Context, consumer *Consumer) error {
 	if c == nil {
 		return nil

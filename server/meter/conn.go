@@ -154,6 +154,7 @@ func (c *Conn) end(stream uint32) {
 	}
 	delete(c.open, stream)
 	call.over = true
+	call.ended()
 	if call.public {
 		c.public--
 	}
@@ -241,6 +242,18 @@ func (c *Conn) halted() (since time.Time, ok bool) {
 	return since, false
 }
 
+// handled returns the bytes of large requests that handlers have, and will give back by themselves.
+func (c *Conn) handled() (bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range c.open {
+		if call.handled > stride && !call.kept {
+			bytes += call.handled
+		}
+	}
+	return bytes
+}
+
 // proceed lets the connection read a whole message, however much others hold.
 func (c *Conn) proceed() {
 	c.mu.Lock()
@@ -259,6 +272,9 @@ func (c *Conn) Close() error {
 		c.hold(-c.held)
 		c.setSpare(0)
 		c.gone = true
+		for _, call := range c.open {
+			call.ended()
+		}
 	})
 	return c.Conn.Close()
 }

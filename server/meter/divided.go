@@ -8,7 +8,7 @@ func NewDivided(divisor int, logger *slog.Logger) *Meter {
 	d := min(max(1, int64(divisor)/2), Limit/largest)
 	m := New(Limit, logger)
 	m.limit /= d
-	for _, kind := range []Kind{Works, Settles, Delivers, Relays} {
+	for _, kind := range memoryKinds {
 		o := m.rooms.bytes[kind]
 		o.mu.most /= d
 		o.largest /= d

@@ -3,16 +3,17 @@ package meter
 import (
 	"cmp"
 	"context"
+	"errors"
 	"time"
 )
 
-// Feed is the memory of a handler that loads data for a consumer, or for the watch of a gateway. Otherwise one large value would be loaded for
-// all of them at once. A nil Feed counts nothing.
+// Feed reserves the memory of a handler that loads stored messages. Otherwise one large message would be loaded for all callers at once.
+// It belongs to one goroutine.
 //
 // For example, 100 consumers want one message of 8 MB, and their user's share is 32 MiB. The server loads it for two of them at a time.
 type Feed struct{ r Request }
 
-// Feed returns a Feed that holds nothing yet, in the shares of a party. The kind is Watches, Delivers or Relays.
+// Feed returns a Feed that holds nothing yet, in the shares of a party. The kind is Delivers, Relays or Arrives.
 func (m *Meter) Feed(k Kind, p Party) *Feed {
 	f := new(Feed)
 	f.r.line, f.r.kind, f.r.party, f.r.bytes.request = &Line{meter: m}, k, p, &f.r
@@ -20,14 +21,15 @@ func (m *Meter) Feed(k Kind, p Party) *Feed {
 	return f
 }
 
-// Counts reports whether so many bytes need room. Fewer are part of the watch's window.
-func (f *Feed) Counts(bytes int64) bool { return f != nil && bytes > stride }
-
 // Consumer is the stream for which a Feed loads deliveries.
 type Consumer struct {
-	Heartbeat func() error  // sends one; it blocks until the frames before it have left
+	End func(error) // ends the stream, and so a send that blocks; it must not wait
+	// Heartbeat sends one, and blocks until the frames before it have left. It is nil if the stream cannot send one between two deliveries.
+	// Then a wait for room ends with a refusal, before the client takes the server for dead.
+	Heartbeat func() error
 	Every     time.Duration // the time between two heartbeats
-	End       func(error)   // ends the stream, and so a send that blocks; it must not wait
+	// Flush, for a stream without Heartbeat, blocks until its frames have left.
+	Flush func() error
 	// Ended, unless it is nil, returns an error if the stream needs no further delivery.
 	Ended func() error
 	// Announce, unless it is nil, tells a relay the bytes of a large delivery before it, and 0 after it. It blocks as Heartbeat does.
@@ -47,34 +49,124 @@ func (c *Consumer) keepWaiting() error {
 // Interrupt implements [Interrupter].
 func (c *Consumer) Interrupt(bool) { c.End(ErrStalled) }
 
-// Deliver waits for room, and calls send, which loads and sends a delivery. Its bytes count twice, because they are copied.
-// A small delivery needs no room while clients hold little. The meter may end a consumer that keeps others waiting.
-func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func() error) error {
-	if bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
-		return send()
-	}
-	defer f.Release()
-	f.r.interrupter, f.r.bytes.turn = c, 0
-	if f.Counts(bytes) {
-		f.r.bytes.turn = f.r.line.meter.turns.Add(1)
-	}
-	err := f.reserve(ctx, c, FreeBytes+min(2*bytes+1, DeliveryBytes/4))
-	if err != nil {
-		return err
-	}
-	if !f.Counts(bytes) {
-		return f.r.Await(int(bytes), send)
-	}
-	return f.r.Await(int(bytes), func() error {
-		// A feed sees no progress, so the consumer stalls only after the time that the slowest reader may take.
-		f.r.since.Add(int64(min(time.Duration(bytes/stride)*patience, longSilence)))
-		return c.sendLarge(bytes, send)
+// Deliver waits for room, and calls send, which loads and sends a delivery. bytes is its size, or 0 if only send can find that out.
+// The meter may end a consumer that keeps others waiting.
+func (f *Feed) Deliver(ctx context.Context, c *Consumer, bytes int64, send func(Grant) error) error {
+	defer f.release()
+	return f.grant(ctx, c, bytes, func(g Grant) error {
+		switch {
+		case f.r.held.Load() == 0:
+			return send(g)
+		case !Large(g.bytes):
+			return f.r.Await(int(g.bytes), func() error { return send(g) })
+		}
+		return f.r.Await(int(g.bytes), func() error {
+			f.allowTime(g)
+			return c.sendLarge(g, send)
+		})
 	})
 }
 
-// reserve returns when the feed has so many bytes, or when the stream has ended.
-func (f *Feed) reserve(ctx context.Context, c *Consumer, need int64) error {
-	if f.r.Fits(need) {
+// Load is Deliver for messages that stay in the server.
+func (f *Feed) Load(ctx context.Context, load func(Grant) error) error {
+	defer f.release()
+	return f.grant(ctx, &Consumer{}, 0, load)
+}
+
+// Answer is Deliver for the only answer of a call, which load builds. A large answer keeps its room until it has left.
+func (f *Feed) Answer(ctx context.Context, bytes int64, load func(Grant) error) error {
+	call := Of(ctx)
+	var last Grant
+	err := f.grant(ctx, &Consumer{End: func(error) { call.Disconnect() }}, bytes, func(g Grant) error {
+		last = g
+		return load(g)
+	})
+	if err != nil || call == nil {
+		f.release()
+		return err
+	}
+	f.r.Expect(false)
+	f.allowTime(last)
+	call.afterEnd(f.release)
+	return nil
+}
+
+// Hold waits until so many bytes have room, or ctx ends. They keep it until release is called, or ctx ends.
+func (f *Feed) Hold(ctx context.Context, bytes int64) (release func(), err error) {
+	err = f.reserve(ctx, &Consumer{Every: patience, Heartbeat: func() error { return nil }}, bytes)
+	if err != nil {
+		f.release()
+		return nil, err
+	}
+	stop := context.AfterFunc(ctx, f.release)
+	return func() {
+		if stop() {
+			f.release()
+		}
+	}, nil
+}
+
+// allowTime lets a consumer stall only after the time that the slowest reader may take, because a feed sees no progress.
+func (f *Feed) allowTime(g Grant) {
+	f.r.since.Add(int64(min(time.Duration(g.bytes/stride)*patience, longSilence)))
+}
+
+// grant calls load with room for so many bytes, and again with more for as long as it returns [NeedsRoom]. The caller releases the last room.
+// A client that has not shown that it reads gets none.
+func (f *Feed) grant(ctx context.Context, c *Consumer, bytes int64, load func(Grant) error) error {
+	err := Of(ctx).RoomFor(ctx, c)
+	if err != nil {
+		return err
+	}
+	var began time.Duration // the first reservation
+	for {
+		if bytes > 0 && c.Heartbeat == nil {
+			began = cmp.Or(began, f.r.line.meter.clock())
+			err = f.reserveBriefly(ctx, c, bytes, began)
+		} else {
+			err = f.reserve(ctx, c, bytes)
+		}
+		if err != nil {
+			return err
+		}
+		err = load(Grant{bytes})
+		need, more := errors.AsType[NeedsRoom](err)
+		if !more {
+			return err
+		}
+		f.release()
+		bytes = int64(need)
+	}
+}
+
+// prepare readies the feed for a reservation of so many bytes, and returns how many count: twice as many, because they are copied.
+// It returns 0 for a small delivery while clients hold little.
+func (f *Feed) prepare(c *Consumer, bytes int64) (need int64) {
+	if bytes == 0 || bytes <= FreeBytes && f.r.line.meter.held.Load() <= DeliveryBytes/8 {
+		return 0
+	}
+	f.r.interrupter, f.r.bytes.turn, f.r.bytes.brief = c, 0, c.Heartbeat == nil
+	if Large(bytes) {
+		f.r.bytes.turn = f.r.line.meter.turns.Add(1)
+	}
+	return FreeBytes + min(2*bytes+1, DeliveryBytes/4)
+}
+
+// reserveBriefly is reserve for a consumer without heartbeats. All its waits since began share the patience of a room. It would lose
+// its turn with each refusal, so it does not wait behind all deliveries.
+func (f *Feed) reserveBriefly(ctx context.Context, c *Consumer, bytes int64, began time.Duration) error {
+	m := f.r.line.meter
+	need := f.prepare(c, bytes)
+	f.r.bytes.turn = m.rooms.bytes[f.r.kind].behindFirst(f.r.bytes.turn)
+	ctx, cancel := context.WithTimeout(ctx, began+roomPatience-m.clock())
+	defer cancel()
+	return f.r.Hold(ctx, need)
+}
+
+// reserve returns when the feed has room for so many bytes, or when the stream has ended.
+func (f *Feed) reserve(ctx context.Context, c *Consumer, bytes int64) error {
+	need := f.prepare(c, bytes)
+	if need == 0 || f.r.Fits(need) {
 		return nil
 	}
 	c.wait(true)
@@ -102,36 +194,26 @@ func (c *Consumer) wait(begins bool) {
 }
 
 // sendLarge returns when the delivery has left. A stream takes a further frame only then.
-func (c *Consumer) sendLarge(bytes int64, send func() error) error {
-	if c.Announce == nil {
-		err := send()
+func (c *Consumer) sendLarge(g Grant, send func(Grant) error) error {
+	if c.Announce != nil {
+		err := c.Announce(g.bytes)
 		if err != nil {
 			return err
 		}
-		return c.Heartbeat()
+		return cmp.Or(send(g), c.Announce(0)) // the stream may outlive an error of the load
 	}
-	err := c.Announce(bytes)
-	if err != nil {
+	err := send(g)
+	switch {
+	case err != nil:
 		return err
+	case c.Heartbeat == nil:
+		return c.Flush()
 	}
-	return cmp.Or(send(), c.Announce(0)) // the stream may outlive an error of the load
+	return c.Heartbeat()
 }
 
-// Hold gets room for at least so many bytes, as [Request.Hold] does.
-func (f *Feed) Hold(ctx context.Context, bytes int64) error {
-	if !f.Counts(bytes) {
-		return nil
-	}
-	return f.r.Hold(ctx, min(bytes, MostBytes/4))
-}
-
-// Holds reports whether Release would give anything back.
-func (f *Feed) Holds() bool { return f != nil && f.r.held.Load() > 0 }
-
-// Release gives everything back.
-func (f *Feed) Release() {
-	if f != nil {
-		f.r.held.Store(0)
-		f.r.bytes.leave()
-	}
+// release gives everything back.
+func (f *Feed) release() {
+	f.r.held.Store(0)
+	f.r.bytes.leave()
 }

@@ -39,3 +39,37 @@ func TestLargeMessagesDoNotBlockEachOther(t *testing.T) {
 		m.has(t, 0)
 	})
 }
+
+// Handlers keep their messages, as they do without a majority. The server must not read a further one every moment.
+func TestLargeMessagesDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, size = Limit / 2, 16 << 20
+		m := New(limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		const clients = 20
+		stored, done := make(chan struct{}), make(chan struct{})
+		for range clients {
+			c, _ := newConn(t, m)
+			go func() {
+				call := c.handle(1)
+				call.Await()
+				for range 16 {
+					c.data(1, size/16)
+					time.Sleep(time.Millisecond)
+				}
+				call.Received(size - messagePrefix)
+				<-stored
+				call.Await()
+				done <- struct{}{}
+			}()
+		}
+		time.Sleep(time.Minute)
+		if held := m.Held(); held > 2*limit {
+			t.Errorf("the server holds %d MiB", held>>20)
+		}
+		close(stored)
+		for range clients {
+			<-done
+		}
+	})
+}

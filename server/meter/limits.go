@@ -21,8 +21,12 @@ const (
 	Administers             // it is of an operator
 	Delivers                // it is a connection for which messages wait; each connection may have one such place
 	Relays                  // it is a delivery on its way to another server; it has no place
+	Arrives                 // it is a large request from a relay; it has no place
 	Kinds                   // their number
 )
+
+// memoryKinds has one kind for each room of memory.
+var memoryKinds = []Kind{Works, Settles, Delivers, Relays, Arrives}
 
 // Limits of the requests of all gateways of a server.
 const (
@@ -41,7 +45,7 @@ const (
 	// store never stop the consumers that would empty it.
 	DeliveryBytes = 128 << 20
 	// relayBytes bounds the deliveries that wait for other servers. These may wait for their own DeliveryBytes, so with one room for
-	// both, two leaders could wait for each other.
+	// both, two leaders could wait for each other. Large requests from other servers have as much again, so that no consumer delays them.
 	relayBytes = 64 << 20
 	// FreeBytes of each request count in no room, so that large requests never delay small ones.
 	FreeBytes = 16 << 10
@@ -85,6 +89,8 @@ var (
 	ErrYielded = overloaded("the server has too many requests that wait, and most of them are of this user or store")
 	// ErrStalled is the error of a request that has kept the server waiting while room was short.
 	ErrStalled = overloaded("the server is short of room, and the caller has kept it waiting")
+	// ErrGaveWay is the error of [Request.Extend] for a request that must free its memory.
+	ErrGaveWay = overloaded("several callers wait for more memory, and none can finish without that of another")
 
 	errNoMemory = overloaded("the server holds too many large requests and answers, in all or of this user or store")
 )
@@ -109,12 +115,14 @@ func (m *Meter) newRooms() rooms {
 			Administers: with(&room{patience: roomPatience}, MostAdministering, "requests of the admin API"),
 			Delivers:    with(&room{}, math.MaxInt32, "connections"),
 			Relays:      with(&room{}, 0, "relayed deliveries"),
+			Arrives:     with(&room{}, 0, "relayed requests"),
 		},
 		bytes: [Kinds]*room{
 			Works: bytes, Settles: reserve, Polls: reserve, Asks: bytes, Watches: bytes, Administers: bytes,
 			// Another server sends without asking for room, so one connection may have to count more than a share.
 			Delivers: with(&room{memory: true, largest: math.MaxInt64, patience: roomPatience, silence: longSilence}, DeliveryBytes, ""),
 			Relays:   with(&room{memory: true, largest: relayBytes / 2, patience: roomPatience, silence: 2 * longSilence}, relayBytes, ""),
+			Arrives:  memory(relayBytes),
 		},
 	}
 }

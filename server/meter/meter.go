@@ -243,16 +243,19 @@ func (m *Meter) relieve(conns []*Conn, now time.Time) bool {
 }
 
 // advance lets the connection continue that has waited longest to read the rest of a request.
-// Otherwise many clients with large messages would wait for each other.
+// Otherwise many clients with large messages would wait for each other. It lets none continue while handlers
+// have whole requests of half the limit: these need no reading to go on, and further ones would only pile up.
 func (m *Meter) advance(conns []*Conn) {
 	var first *Conn
 	var since time.Time
+	var handled int64
 	for _, c := range conns {
+		handled += int64(c.handled())
 		if at, ok := c.halted(); ok && (first == nil || at.Before(since)) {
 			first, since = c, at
 		}
 	}
-	if first != nil {
+	if first != nil && handled <= m.limit/2 {
 		first.proceed()
 	}
 }

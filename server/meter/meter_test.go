@@ -165,7 +165,7 @@ func TestUnreadAnswers(t *testing.T) {
 		call := reader.handle(1)
 		call.sends(share)
 		began := time.Now()
-		if err := call.Room(t.Context()); err != nil {
+		if err := call.RoomFor(t.Context(), &Consumer{}); err != nil {
 			t.Fatal(err)
 		}
 		if !isClosed(deaf) || isClosed(reader) || time.Since(began) > 2*patience {

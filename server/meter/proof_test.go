@@ -19,7 +19,7 @@ func TestRoomWaitsForClientThatReads(t *testing.T) {
 		room := make(chan struct{})
 		go func() {
 			defer close(room)
-			if err := call.Room(t.Context()); err != nil {
+			if err := call.RoomFor(t.Context(), &Consumer{}); err != nil {
 				t.Error(err)
 			}
 		}()

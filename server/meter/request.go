@@ -124,7 +124,7 @@ func (r *Request) memory(s *stake) Party {
 		s.room = r.line.meter.rooms.bytes[r.kind]
 	}
 	if r.party == (Party{}) {
-		return Party{Store: "_"}
+		return nameless
 	}
 	return r.party
 }
@@ -155,6 +155,20 @@ func (r *Request) Hold(ctx context.Context, bytes int64) error {
 		return errNoMemory
 	}
 	return nil
+}
+
+// Extend is Hold for a request that frees nothing before it has got more, and whose caller will ask again after a refusal. If such requests
+// wait for each other, one of them gets [ErrGaveWay], and must free its memory.
+func (r *Request) Extend(ctx context.Context, bytes int64) error {
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	r.bytes.giveWay = func() { cancel(ErrGaveWay) } // the room reads it only during the wait
+	err := r.Hold(ctx, bytes)
+	r.bytes.giveWay = nil
+	if err != nil && errors.Is(context.Cause(ctx), ErrGaveWay) {
+		return ErrGaveWay
+	}
+	return err
 }
 
 // Fits is Hold for bytes that exist already, and so must not wait. It reports whether there was room.

@@ -11,6 +11,9 @@ import (
 // Party names the user and the store in whose shares a request counts. An empty name has no share.
 type Party struct{ User, Store string }
 
+// nameless has the share of memory of requests without names.
+var nameless = Party{Store: "_"}
+
 // A room is an amount of places or of memory that the requests of gateways share.
 //
 // The claim of a request is what its user or its store has, whichever is more, plus what that user has at that store. A
@@ -67,6 +70,10 @@ type stake struct {
 	granted chan struct{} // nil unless it waits for want
 	window  bool          // it is for data that others must load first
 	turn    uint64        // of a large delivery, otherwise 0; see passes
+	brief   bool          // it waits only for the patience of the room
+	giveWay func()        // ends the wait of a request that frees nothing before it has got more; otherwise nil
+	since   time.Duration // when it began to wait; a request that asks again at once still waits
+	refused time.Duration // when its last wait ended without room, or 0
 }
 
 // block says whether the stake waits, with 1, or waits no longer, with -1.
@@ -215,12 +222,17 @@ func (o *room) grant() {
 			o.waits(s)
 			return false
 		}
-		close(s.granted)
-		s.block(-1)
-		s.granted = nil
-		o.set(s, s.want)
+		o.serve(s)
 		return true
 	})
+}
+
+// serve gives a waiting stake what it wants. The caller removes it from the queue.
+func (o *room) serve(s *stake) {
+	close(s.granted)
+	s.block(-1)
+	s.granted, s.refused = nil, 0
+	o.set(s, s.want)
 }
 
 // waits notes in least that a stake waits.
@@ -277,6 +289,7 @@ func (o *room) take(ctx context.Context, s *stake, p Party, n int64, wait bool) 
 	o.join(s, p)
 	if o.fits(s, n) {
 		less := n < s.n
+		s.refused = 0
 		if o.set(s, n); less {
 			o.grant()
 		}
@@ -299,6 +312,9 @@ func (o *room) take(ctx context.Context, s *stake, p Party, n int64, wait bool) 
 	}
 	granted := make(chan struct{})
 	s.want, s.granted, o.mu.queue = n, granted, append(o.mu.queue, s)
+	if now := o.meter.clock(); !s.retries(now) {
+		s.since = now
+	}
 	s.block(1)
 	o.waits(s)
 	o.mu.Unlock()
@@ -321,8 +337,21 @@ func (o *room) await(ctx context.Context, s *stake, granted chan struct{}) bool 
 		return true
 	}
 	s.block(-1)
+	s.refused = o.meter.clock()
 	s.granted, o.mu.queue = nil, slices.DeleteFunc(o.mu.queue, func(other *stake) bool { return other == s })
 	return false
+}
+
+// behindFirst returns the turn behind the large delivery that has waited longest, if that is earlier than the given one.
+func (o *room) behindFirst(turn uint64) uint64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, s := range o.mu.queue {
+		if s.turn != 0 && !s.brief {
+			turn = min(turn, s.turn+1)
+		}
+	}
+	return turn
 }
 
 // force gives a stake n, whether that fits or not.
@@ -364,7 +393,7 @@ func (s *stake) leave() {
 		defer o.mu.Unlock()
 		o.drop(s)
 		o.grant()
-		s.room = nil
+		s.room, s.refused = nil, 0
 	}
 }
 
@@ -378,43 +407,4 @@ func (o *room) short() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.mu.queue) > 0
-}
-
-// relieve makes room for the waiting requests. It ends those whose callers have kept the server waiting longest.
-func (o *room) relieve() {
-	var all []debtor
-	var wanted int64
-	o.mu.Lock()
-	o.grant()                   // a stake that has grown, or has stopped waiting, may let a large delivery pass
-	least := map[*tally]int64{} // the smallest claim that waits, by user
-	for _, s := range o.mu.queue {
-		wanted += s.want - s.n
-		user := s.party.user // all anonymous callers are one user
-		claim, known := least[user]
-		if !known || s.party.claim(0) < claim {
-			least[user] = s.party.claim(0)
-		}
-	}
-	now := o.meter.clock()
-	for _, s := range o.mu.stakes {
-		since, ok := s.request.overdue(now - patience)
-		if ok && s.n > 0 && o.givesWay(s, now-since, least) {
-			all = append(all, s.request.debtor(since, int(s.n)))
-		}
-	}
-	o.mu.Unlock()
-	if ended := endOldest(all, wanted); len(ended) > 0 {
-		o.meter.logger.Warn("ended requests: others wait for room, and their callers have not read the answers, or not finished the requests, for the longest time",
-			"requests", len(ended), "address", ended[0].address())
-	}
-}
-
-// givesWay reports whether a stake that has stalled for a time must end for one that waits. It never ends for one that claims more.
-func (o *room) givesWay(s *stake, stalled time.Duration, least map[*tally]int64) bool {
-	for user, claim := range least {
-		if s.party.claim(0) >= claim && (user != s.party.user || stalled >= o.silence) {
-			return true
-		}
-	}
-	return false
 }

@@ -378,7 +378,7 @@ func (g *gateway) deaf(ctx context.Context, user string) <-chan error {
 	result := make(chan error, 1)
 	c := &Consumer{Heartbeat: func() error { return nil }, Every: time.Second, End: end}
 	go func() {
-		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, 15<<20, func() error {
+		result <- g.Feed(Delivers, Party{user, "a"}).Deliver(ctx, c, 15<<20, func(Grant) error {
 			<-ctx.Done()
 			return context.Cause(ctx)
 		})
@@ -405,7 +405,7 @@ func TestAConsumerGivesWayToItsOwnUserOnlyAfterALongSilence(t *testing.T) {
 				heartbeats++
 				return nil
 			}}
-			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, 15<<20, func() error { return nil })
+			err := g.Feed(Delivers, Party{user, "a"}).Deliver(t.Context(), c, 15<<20, func(Grant) error { return nil })
 			synctest.Wait()
 			waited := time.Since(began) // the time of the bubble passes only while all wait
 			if err != nil || waited.Round(time.Second) != want || heartbeats < want/time.Second || len(first)+len(second) == 0 {
@@ -423,7 +423,7 @@ func TestAStreamThatHasEndedWaitsForNoRoom(t *testing.T) {
 		g.deaf(ctx, "ada")
 		g.deaf(ctx, "ada")
 		c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }, Ended: func() error { return io.EOF }}
-		err := g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, 15<<20, func() error { return nil })
+		err := g.Feed(Delivers, Party{"ada", "a"}).Deliver(ctx, c, 15<<20, func(Grant) error { return nil })
 		if !errors.Is(err, io.EOF) {
 			t.Errorf("the delivery ends with %v", err)
 		}
@@ -444,7 +444,7 @@ func TestSmallerDeliveriesDoNotKeepOutALargeOne(t *testing.T) {
 			defer cancel()
 			deliver := func(user string, bytes int64, takes time.Duration) error {
 				c := &Consumer{Every: time.Second, Heartbeat: func() error { return nil }}
-				return g.Feed(Delivers, Party{user, user}).Deliver(ctx, c, bytes, func() error {
+				return g.Feed(Delivers, Party{user, user}).Deliver(ctx, c, bytes, func(Grant) error {
 					time.Sleep(takes)
 					return ctx.Err()
 				})

@@ -62,7 +62,7 @@ func TestBothTransportsAreCounted(t *testing.T) {
 					}
 					call.Received(proto.Size(request))
 					call.Await()
-					if err := call.Room(s.Context()); err != nil { // it needs the answer to the meter's ping
+					if err := call.RoomFor(s.Context(), &Consumer{}); err != nil { // it needs the answer to the meter's ping
 						return err
 					}
 					return call.Send(s, answer)

@@ -3434,7 +3434,7 @@ type WatchKeysResponse struct {
 	NextId        uint64                 `protobuf:"varint,3,opt,name=next_id,json=nextId,proto3" json:"next_id,omitempty"`          // the client has everything up to and including this id
 	Present       bool                   `protobuf:"varint,4,opt,name=present,proto3" json:"present,omitempty"`                      // all present values were sent
 	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`                    // no change is outstanding: the client has all keys as they were at next_id
-	RoomBytes     uint64                 `protobuf:"varint,6,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"` // alone, and only to a server that relays for its gateway: the next frame needs this memory
+	RoomBytes     uint64                 `protobuf:"varint,6,opt,name=room_bytes,json=roomBytes,proto3" json:"room_bytes,omitempty"` // only between a server and its gateway, which skips such a frame
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -19,6 +19,26 @@ func (f *RawFrame) Release() {
 	f.data = nil
 }
 
+// Len returns the bytes of a frame that was received.
+func (f *RawFrame) Len() int { return f.data.Len() }
+
+// Left returns a channel that is closed when the frame has been written or released. A send returns much earlier.
+func (f *RawFrame) Left() <-chan struct{} {
+	left := make(signalPool)
+	last := make([]byte, 0, 2<<10) // gRPC returns no smaller buffer to its pool
+	f.data = append(f.data, mem.NewBuffer(&last, left))
+	return left
+}
+
+// signalPool is closed when it gets its only buffer back.
+type signalPool chan struct{}
+
+// Get implements [mem.BufferPool].
+func (signalPool) Get(length int) *[]byte { return new(make([]byte, length)) }
+
+// Put implements [mem.BufferPool].
+func (p signalPool) Put(*[]byte) { close(p) }
+
 // receive takes its own reference to data, because gRPC frees data afterwards.
 func (f *RawFrame) receive(data mem.BufferSlice) {
 	data.Ref()

@@ -38,3 +38,23 @@ func TestRawFrame(t *testing.T) {
 		t.Errorf("appended %x %x, want %x: %v", head, rest, want, err)
 	}
 }
+
+func TestRawFrameSaysWhenItHasLeft(t *testing.T) {
+	t.Parallel()
+	var f RawFrame
+	if err := Codec().Unmarshal(mem.BufferSlice{mem.SliceBuffer("a frame")}, &f); err != nil {
+		t.Fatal(err)
+	}
+	left := f.Left()
+	passed, err := Codec().Marshal(&f)
+	if err != nil || string(passed.Materialize()) != "a frame" {
+		t.Fatalf("passed on %q: %v", passed.Materialize(), err)
+	}
+	select {
+	case <-left:
+		t.Fatal("the frame has left while gRPC has it")
+	default:
+	}
+	passed.Free()
+	<-left
+}

@@ -25,6 +25,8 @@ func lost(err error) bool {
 // many batches. One goroutine uses it.
 type Reader struct {
 	Log Log
+	// Allow, unless it is nil, may refuse a batch that has so many bytes when it is decompressed.
+	Allow func(bytes int) error
 
 	at    store.Batch
 	batch message.Batch
@@ -46,6 +48,12 @@ func (r *Reader) Batch(at store.Batch) (b message.Batch, err error) {
 	from, to := uint64(at.Offset), uint64(at.Offset)+uint64(at.Bytes)
 	if to > uint64(len(data)) {
 		return b, fmt.Errorf("entry %d has %d bytes, a batch ends at %d", at.Index, len(data), to)
+	}
+	if r.Allow != nil {
+		h, _ := message.ParseHeader(data[from:to]) // ParseBatch returns the error
+		if err := r.Allow(h.HeadRawLen + h.BodyRawLen); err != nil {
+			return b, err
+		}
 	}
 	b, err = message.ParseBatch(data[from:to])
 	if err == nil && b.Count() != int(at.Count) {

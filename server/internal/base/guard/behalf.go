@@ -8,7 +8,6 @@ import (
 	grpcpeer "google.golang.org/grpc/peer"
 
 	"github.com/perdure/perdure/server/access"
-	"github.com/perdure/perdure/server/meter"
 )
 
 // A relaying server says on whose behalf it calls, and so does the admin API.
@@ -19,6 +18,7 @@ const (
 	relayedPrincipal = "perdure-relay-principal-bin"
 	relayedClient    = "perdure-relay-client"
 	relayedReserves  = "perdure-relay-gateway"
+	relayedRoom      = "perdure-relay-room"
 )
 
 // relayedCall says where a call comes from that another server relays.
@@ -26,7 +26,8 @@ type relayedCall struct {
 	Server    string // that relays it
 	Client    string // address from which the client has connected to that server
 	Principal string // for whom the client acts, as access.Principal writes it
-	Reserves  bool   // that server takes room for the large frames that this one announces
+	Reserves  bool   // that server takes room for the large deliveries of a subscription or take, or relays a watch for a gateway
+	Room      string // the bytes that it has reserved for a read; empty if it takes no room for reads
 }
 
 type relayedKey struct{}
@@ -64,7 +65,7 @@ func marked(ctx context.Context) context.Context {
 		}
 		return ""
 	}
-	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal), Reserves: first(relayedReserves) != ""}
+	c := relayedCall{Client: first(relayedClient), Principal: first(relayedPrincipal), Reserves: first(relayedReserves) != "", Room: first(relayedRoom)}
 	if p, ok := grpcpeer.FromContext(ctx); ok {
 		c.Server = p.Addr.String()
 	}
@@ -97,42 +98,4 @@ func operatorOf(ctx context.Context) *operator {
 // disconnected, unless it is nil, learns that an operator has ended or refused a stream, before the client does. It must not block.
 func OperatorAddress(who access.Principal, disconnected func(why string)) net.Addr {
 	return &operator{who, disconnected}
-}
-
-// Reserving adds to a context from OnBehalf that the other server must announce its large frames.
-func Reserving(ctx context.Context) context.Context {
-	return metadata.AppendToOutgoingContext(ctx, relayedReserves, "1")
-}
-
-// Deliveries returns what counts the memory of a consumer's deliveries, whether it is local, remote or relayed.
-// announced says that a relay expects announcements.
-func (gd *Guard) Deliveries(ctx context.Context, store string) (_ *meter.Feed, announced bool) {
-	party := meter.Party{Store: store}
-	if o := operatorOf(ctx); o != nil {
-		party.User = o.who.Name
-	} else if c := callerIn(ctx); c != nil {
-		party.User = c.principal().Name
-	}
-	if c, relayed := relayedBy(ctx); relayed {
-		return gd.Meter.Feed(meter.Relays, party), c.Reserves
-	}
-	return gd.Meter.Feed(meter.Delivers, party), false
-}
-
-// OfGateway reports whether a gateway may have opened a stream, at this server or through a relay.
-func OfGateway(ctx context.Context) bool {
-	c, _ := relayedBy(ctx)
-	return operatorOf(ctx) != nil || c.Reserves
-}
-
-// Feed returns what counts the memory of a stream that a gateway has opened at a store. For other streams, it returns nil.
-// relayed says that the gateway is of another server.
-func (gd *Guard) Feed(ctx context.Context, store string) (_ *meter.Feed, relayed bool) {
-	if o := operatorOf(ctx); o != nil {
-		return gd.Meter.Feed(meter.Watches, meter.Party{User: o.who.Name, Store: store}), false
-	}
-	if c, _ := relayedBy(ctx); c.Reserves {
-		return gd.Meter.Feed(meter.Watches, meter.Party{User: callerIn(ctx).principal().Name, Store: store}), true
-	}
-	return nil, false
 }

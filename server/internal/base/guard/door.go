@@ -47,7 +47,7 @@ func (c *caller) enter(ctx context.Context) (*requests, error) {
 	if err != nil {
 		return nil, err
 	}
-	c.rule = m.rule
+	c.rule, in.from = m.rule, c
 	if m.rule != nil {
 		return in, in.held.Admit(func() error {
 			err := c.admit(ctx)

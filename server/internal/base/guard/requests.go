@@ -36,12 +36,14 @@ type requests struct {
 	sizes sizes
 	held  *meter.Call
 	lists *listRoom
+	from  *caller
 	// timeout is how long the client may take for its request; 0: as long as it likes.
 	timeout time.Duration
 
 	prefix [5]byte // a flag for compression, and the length
 	begun  bool    // the first request has arrived
 	free   func()  // gives back the room of the last request's lists
+	unhold func()  // gives back the room of the last request, if that was relayed and large
 }
 
 // requestsOf returns the reader for the call that has ctx. It refuses a call that is compressed.
@@ -66,6 +68,10 @@ func (r *requests) next(m any) error {
 	if r.free != nil {
 		r.free()
 		r.free = nil
+	}
+	if r.unhold != nil {
+		r.unhold()
+		r.unhold = nil
 	}
 	r.held.Await()
 	data, err := r.read()
@@ -108,6 +114,9 @@ func (r *requests) read() (mem.BufferSlice, error) {
 	case n > int64(most):
 		return nil, invalidRequest("the request has %d bytes, and the limit is %d; send less", n, most)
 	}
+	if err := r.reserve(n); err != nil {
+		return nil, err
+	}
 	data, err := r.wire.Read(int(n))
 	if errors.Is(err, io.EOF) {
 		err = io.ErrUnexpectedEOF
@@ -124,6 +133,21 @@ func (r *requests) read() (mem.BufferSlice, error) {
 		return nil, invalidRequest("the call has a second request; this method takes one")
 	}
 	return nil, cutOff(err)
+}
+
+// reserve waits for room before the server reads a large request from a relay. The meter sees only the connections of clients,
+// and cannot pause that of a relay, which all its clients share.
+func (r *requests) reserve(bytes int64) (err error) {
+	if bytes <= streaming.LargeFrame {
+		return nil
+	}
+	if _, relayed := relayedBy(r.ctx); relayed {
+		r.unhold, err = r.from.guard.Meter.Feed(meter.Arrives, meter.Party{User: r.from.principal().Name}).Hold(r.ctx, bytes)
+	}
+	if err != nil {
+		return status.FromContextError(r.ctx.Err()).Err()
+	}
+	return nil
 }
 
 // giveUp ends the call, and with it a read that waits.

@@ -128,7 +128,8 @@ func (l *Bounded) admit(conn net.Conn) (c, instead *boundedConn) {
 	if l.mu.open >= l.most {
 		if !l.mu.full {
 			l.mu.full = true
-			l.logger.Warn("too many connections: further ones are refused until others end; allow the process more open files (ulimit -n, or LimitNOFILE of systemd)", "most", l.most)
+			l.logger.Warn("too many connections: further ones are refused until others end; allow the process more open files "+
+				"(ulimit -n, or LimitNOFILE of systemd), and at least 128 KiB of its memory limit for each connection", "most", l.most)
 		}
 		if instead = l.surplus(c.host); instead == nil {
 			return nil, nil

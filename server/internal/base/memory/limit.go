@@ -2,6 +2,7 @@ package memory
 
 import (
 	"fmt"
+	"math"
 
 	"github.com/perdure/perdure/internal/heap"
 	"github.com/perdure/perdure/realm"
@@ -49,3 +50,18 @@ func (l Limit) Divisor() int {
 }
 
 func (l Limit) percent(n uint64) uint64 { return l.Bytes / 100 * n }
+
+// The memory that a server must have for each of the things that clients can keep open. Each leaves room for the others, and for messages.
+const (
+	PerStream     = 64 << 10
+	PerConnection = 128 << 10
+	PerWaiting    = 256 << 10 // a request over HTTP that waits
+)
+
+// Count returns how many things fit that need so many bytes each. Without an enforced limit, it returns otherwise.
+func (l Limit) Count(each uint64, otherwise int) int {
+	if !l.Enforced {
+		return otherwise
+	}
+	return int(min(l.Bytes/each, math.MaxInt32))
+}

@@ -5,10 +5,11 @@ import "time"
 // Limits of the client listener. Each method also has its sizes.
 const (
 	MaxReceive        = 34 << 20 // the largest permitted message, and its frame
+	LargeFrame        = 1 << 20  // a larger request that is relayed counts at both servers until it is processed
 	StreamWindow      = 4 << 20
 	ConnectionWindow  = 16 << 20
 	MaxStreams        = 4096  // of one connection
-	MaxStreamsInAll   = 65536 // publish and subscribe streams of all connections
+	MaxStreamsInAll   = 65536 // of all gateways, and of one user if the memory has no limit
 	ConnectionTimeout = 10 * time.Second
 	MaxHeaderList     = 16 << 10
 	ReadBuffer        = 128 << 10 // of a connection between servers; one system call reads a batch of usual size

@@ -8,33 +8,49 @@ import (
 )
 
 // Streams are the open streams. The server ends them when it stops.
+//
+// Each stream takes memory, so a program that leaks them could make the server refuse everybody's messages. So one user has at most twice as
+// many as are free, and a newcomer always finds room. Without logins, each store has such a share. For example, of 9,000 streams one
+// user gets 6,000, and the next one 2,000.
 type Streams struct {
-	most int // that may be open at once
+	most int // that clients may have open at once
 
-	mu   sync.Mutex
-	next uint64
-	ends map[uint64]func(error)
-	uses map[uint64]uint64 // the stores of those that use one
-	over error             // why no more may be opened
+	mu      sync.Mutex
+	next    uint64
+	ends    map[uint64]func(error)
+	uses    map[uint64]uint64 // the stores of those that use one
+	clients int               // how many of them clients have
+	shares  map[share]int     // the same, for each share
+	over    error             // why no more may be opened
 }
 
-// NewStreams returns a table for at most so many streams.
+// Owner says who opens a stream. The zero Owner is the server itself.
+type Owner struct {
+	Client bool // otherwise it is of the server or of a gateway, which has limits of its own
+	User   string
+}
+
+type share struct {
+	user  string
+	store uint64 // only without a user
+}
+
+// NewStreams returns a table for at most so many streams of clients.
 func NewStreams(most int) *Streams {
-	return &Streams{most: most, ends: map[uint64]func(error){}, uses: map[uint64]uint64{}}
+	return &Streams{most: most, ends: map[uint64]func(error){}, uses: map[uint64]uint64{}, shares: map[share]int{}}
 }
 
-// Add registers a stream, and release removes it.
-func (s *Streams) Add(end func(error)) (release func(), err error) { return s.AddTo(0, end) }
-
-// AddTo registers a stream that uses a store.
-func (s *Streams) AddTo(store uint64, end func(error)) (release func(), err error) {
+// Add registers a stream, and release removes it. store is the one that it uses, or 0.
+func (s *Streams) Add(by Owner, store uint64, end func(error)) (release func(), err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.over != nil {
-		return nil, s.over
+	in := share{user: by.User}
+	if by.User == "" {
+		in.store = store
 	}
-	if len(s.ends) >= s.most {
-		return nil, fault.Newf(perdurepb.Reason_REASON_OVERLOADED, "this server has %d open streams, which is its limit; close some, or try later", s.most)
+	err = s.refusal(by, in)
+	if err != nil {
+		return nil, err
 	}
 	s.next++
 	id := s.next
@@ -42,12 +58,54 @@ func (s *Streams) AddTo(store uint64, end func(error)) (release func(), err erro
 	if store != 0 {
 		s.uses[id] = store
 	}
+	s.count(by, in, 1)
 	return func() {
 		s.mu.Lock()
 		defer s.mu.Unlock()
+		if _, open := s.ends[id]; open {
+			s.count(by, in, -1)
+		}
 		delete(s.ends, id)
 		delete(s.uses, id)
 	}, nil
+}
+
+// AddOwn registers a stream of the server that uses no store.
+func (s *Streams) AddOwn(end func(error)) (release func(), err error) { return s.Add(Owner{}, 0, end) }
+
+// refusal returns why a further stream may not be opened, or nil. The caller has locked s.mu.
+func (s *Streams) refusal(by Owner, in share) error {
+	const overloaded = perdurepb.Reason_REASON_OVERLOADED
+	switch {
+	case s.over != nil:
+		return s.over
+	case !by.Client && len(s.ends)-s.clients >= MaxStreamsInAll:
+		return fault.Newf(overloaded, "the gateways of this server have %d open streams, which is their limit; close some consumers, or try later", MaxStreamsInAll)
+	case !by.Client:
+		return nil
+	case s.clients >= s.most:
+		return fault.Newf(overloaded, "this server has %d open streams, which is all that fit into its memory; close some, or try later", s.most)
+	case in == share{} || s.shares[in] < 2*(s.most-s.clients): // a relay does not know the store, so the leader keeps that share
+		return nil
+	}
+	whose := "user " + by.User
+	if by.User == "" {
+		whose = "this store"
+	}
+	return fault.Newf(overloaded, "%s has %d open streams at this server, which is its share of the %d that fit into the server's memory; "+
+		"close the publishers, subscriptions and watches that you no longer need, or give the server more memory", whose, s.shares[in], s.most)
+}
+
+// count changes the streams of a client. The caller has locked s.mu.
+func (s *Streams) count(by Owner, in share, more int) {
+	if !by.Client {
+		return
+	}
+	s.clients += more
+	s.shares[in] += more
+	if s.shares[in] == 0 {
+		delete(s.shares, in)
+	}
 }
 
 // EndStore ends all streams that use a store.

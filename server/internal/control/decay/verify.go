@@ -110,7 +110,7 @@ func (m *Mender) VerifyCluster(q *perdurepb.VerifyClusterRequest, stream grpc.Se
 	}
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	release, err := m.Streams.Add(cancel)
+	release, err := m.Streams.AddOwn(cancel)
 	if err != nil {
 		return err
 	}

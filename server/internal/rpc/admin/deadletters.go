@@ -21,6 +21,7 @@ import (
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/server/service/stored"
 	"github.com/perdure/perdure/store"
@@ -107,7 +108,7 @@ func lettersElsewhere(s *catalog.StoreView) string {
 
 // page reads the next letters that the filter selects, at most the given number. There may be none
 // although there are more.
-func (b *letterBox) page(ctx context.Context, most int) error {
+func (b *letterBox) page(ctx context.Context, room meter.Grant, most int) error {
 	b.letters = b.letters[:0]
 	var found []store.Found
 	var next message.ID
@@ -118,7 +119,10 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 	if err != nil {
 		return err
 	}
-	r := stored.Reader{Log: b.target.Service.Group.Log()}
+	if err := room.Check(b.toRead(found)); err != nil {
+		return err
+	}
+	r := stored.Reader{Log: b.target.Service.Group.Log(), Allow: room.Check}
 	read, size := 0, 0
 	for i := range found {
 		f := &found[i]
@@ -133,6 +137,8 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 			for id := run.First; id <= run.Last; id++ {
 				x, ok, err := b.letter(&r, f, id)
 				switch {
+				case errors.As(err, new(meter.NeedsRoom)):
+					return err
 				case errors.Is(err, cluster.ErrCollected):
 					b.next = id // it was purged meanwhile, or compaction has moved it
 					return nil
@@ -151,12 +157,30 @@ func (b *letterBox) page(ctx context.Context, most int) error {
 					b.next = id
 					return nil
 				}
+				if err := room.Check(size); err != nil {
+					return err
+				}
 				b.letters = append(b.letters, &x)
 			}
 		}
 	}
 	b.next = next
 	return nil
+}
+
+// toRead returns how many bytes of the batches a page may keep in memory.
+func (b *letterBox) toRead(found []store.Found) (bytes int) {
+	for i := range found {
+		f := &found[i]
+		if !b.names(f.First, f.Last()) {
+			continue
+		}
+		if bytes+int(f.Bytes) > pageRead && i > 0 {
+			break
+		}
+		bytes += int(f.Bytes)
+	}
+	return bytes
 }
 
 // names reports whether the operator asks for ids in this range.
@@ -217,7 +241,8 @@ func (adm *Admin) DeadLetters(ctx context.Context, m *perdurepb.DeadLettersReque
 	if n := int(m.GetLimit()); n > 0 {
 		most = min(most, n)
 	}
-	if err := b.page(ctx, most); err != nil {
+	err = adm.Guard.Answer(ctx, b.target.Store.Name, func(room meter.Grant) error { return b.page(ctx, room, most) })
+	if err != nil {
 		return nil, b.target.Fault(err)
 	}
 	r := &perdurepb.DeadLettersResponse{NextId: uint64(b.next), UntilId: uint64(b.until), Cluster: b.target.Cluster.Name}
@@ -287,13 +312,18 @@ func (b *letterBox) take(ctx context.Context, letters []*letter, why uint32, t *
 // and whether the page is done; if not, the page is read again. An error after some letters were
 // taken is left to the next call.
 func (b *letterBox) each(ctx context.Context, do func() (taken int, done bool, err error)) (letters uint64, err error) {
+	feed := b.admin.Guard.Feed(ctx, b.target.Store.Name)
 	for start := time.Now(); b.next != 0 && time.Since(start) < pagesTime; {
 		at := b.next
-		err := b.page(ctx, pageLetters)
 		n, done := 0, false
-		if err == nil {
-			n, done, err = do()
-		}
+		err := feed.Load(ctx, func(room meter.Grant) error {
+			err := b.page(ctx, room, pageLetters)
+			if err == nil {
+				n, done, err = do()
+			}
+			b.letters = nil // nothing counts them any more
+			return err
+		})
 		letters += uint64(n)
 		if err != nil || !done {
 			b.next = at

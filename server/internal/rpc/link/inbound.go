@@ -62,7 +62,7 @@ func (l *Links) serve(stream grpc.ServerStream) error {
 	}
 	t.Source = f.From
 	in := &inbound{links: l, stream: stream, target: t, out: streaming.NewOutbox[forward.Answer]()}
-	release, err := l.Streams.AddTo(t.Store.ID, in.out.End)
+	release, err := l.Streams.Add(streaming.Owner{}, t.Store.ID, in.out.End)
 	if err != nil {
 		return err
 	}

@@ -2,8 +2,10 @@ package messaging
 
 import (
 	"bytes"
+	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/store"
 )
 
@@ -98,7 +100,9 @@ func (q *keyQueue) batchOf(k *queuedKey) valueAt { return placeOf(q.reader.log, 
 func (q *keyQueue) take(out *perdurepb.KeyedValue) error {
 	k := q.keys[0]
 	if !k.has && len(q.waiting) > 0 {
-		q.readEarly(k)
+		if err := q.readEarly(k); err != nil {
+			return err
+		}
 	}
 	if k.has {
 		describeValue(&k.Value, out)
@@ -116,19 +120,28 @@ func (q *keyQueue) take(out *perdurepb.KeyedValue) error {
 
 // readEarly reads the values that wait for the batch of the first key, if the whole batch is the cheaper way
 // to them. It leaves a value that it cannot read or keep to keyReader.read, which reports errors in the order of keys.
-func (q *keyQueue) readEarly(first *queuedKey) {
+// Its only error is [meter.NeedsRoom].
+func (q *keyQueue) readEarly(first *queuedKey) error {
 	at := q.batchOf(first)
 	list := q.waiting[at]
 	if len(list) == 0 || list[0] != first {
-		return
+		return nil
 	}
 	if len(list) > 1 && (q.used >= q.borrowed || !q.reader.prefersWhole(&first.Value, len(list))) {
 		q.waiting[at], list[0] = list[1:], nil
-		return
+		return nil
+	}
+	if len(list) == 1 {
+		delete(q.waiting, at)
+		return nil
+	}
+	err := q.reader.openWhole(&first.Value)
+	if _, large := errors.AsType[meter.NeedsRoom](err); large {
+		return err
 	}
 	delete(q.waiting, at)
-	if len(list) == 1 || q.reader.openWhole(&first.Value) != nil {
-		return
+	if err != nil {
+		list = nil
 	}
 	for _, k := range list {
 		var v perdurepb.KeyedValue
@@ -138,10 +151,11 @@ func (q *keyQueue) readEarly(first *queuedKey) {
 		early := keptValue{bytes.Clone(v.Body), v.Message}
 		size := cap(early.body) + cap(early.message)
 		if q.used+size > q.borrowed {
-			return
+			return nil
 		}
 		k.early, k.has, q.used = early, true, q.used+size
 	}
+	return nil
 }
 
 // forget empties the queue, so that the range looks its keys up again.

@@ -11,6 +11,7 @@ import (
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/hosted"
@@ -53,7 +54,8 @@ type browsing struct {
 	sent     time.Time // the last frame
 	missing  int       // how often the batch at reading.From was missing
 	chosen   []int     // scratch
-	held     *meter.Call
+	feed     *meter.Feed
+	consumer *meter.Consumer
 	delays   []store.RunningDelays // for each batch of the last look
 	entry    raftlog.EntryReader   // kept while the next batch lies in the same entry
 }
@@ -62,12 +64,12 @@ type browsing struct {
 func (msg *Messaging) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messages_BrowseServer) error {
 	ctx, cancel := context.WithCancelCause(stream.Context())
 	defer cancel(nil)
-	release, err := msg.Streams.Add(cancel)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), 0, cancel)
 	if err != nil {
 		return err
 	}
 	defer release()
-	b := &browsing{messaging: msg, stream: stream, request: m, left: m.GetLimit(), held: meter.Of(stream.Context())}
+	b := &browsing{messaging: msg, stream: stream, request: m, left: m.GetLimit()}
 	if b.matcher, err = message.ParseMatcher(translate.OrAll(m.GetMatcher())); err != nil {
 		return fault.Of(err)
 	}
@@ -81,6 +83,8 @@ func (msg *Messaging) Browse(m *perdurepb.BrowseRequest, stream perdurepb.Messag
 		return fault.Of(err)
 	}
 	b.beat = b.target.Cluster.Tuning.ClientHeartbeat / 2
+	b.feed, b.consumer = msg.Guard.Feed(ctx, b.target.Store.Name), guard.Reader(stream, b.target.Store.Name, cancel)
+	b.consumer.Every, b.consumer.Heartbeat = b.target.Cluster.Tuning.ClientHeartbeat, func() error { return b.send(&perdurepb.BrowseResponse{}) }
 	if err := msg.Finder.AwaitFresh(ctx, b.target, time.Duration(min(m.GetStaleMs(), route.MaxStaleMs))*time.Millisecond); err != nil {
 		return msg.browseEnd(stream.Context(), err, b.target)
 	}
@@ -124,12 +128,9 @@ func (b *browsing) run(ctx context.Context) error {
 	}
 	for {
 		for i := range found {
-			if err := b.held.Room(ctx); err != nil {
-				return err
-			}
 			var more bool
-			err := b.held.Behind(int(found[i].Bytes), func() (err error) {
-				more, err = b.deliver(&found[i], b.delays[i])
+			err := b.feed.Deliver(ctx, b.consumer, int64(found[i].Bytes), func(room meter.Grant) (err error) {
+				more, err = b.deliver(room, &found[i], b.delays[i])
 				return err
 			})
 			if i+1 == len(found) || found[i+1].Index != found[i].Index {
@@ -232,13 +233,16 @@ func (b *browsing) miss(ctx context.Context, f *store.Found) (from message.ID, e
 
 // deliver reads a batch from the log, and sends the messages of it that the browser wants. more
 // is false if the limit is reached.
-func (b *browsing) deliver(f *store.Found, delays store.RunningDelays) (more bool, err error) {
+func (b *browsing) deliver(room meter.Grant, f *store.Found, delays store.RunningDelays) (more bool, err error) {
 	if b.entry.Index() != f.Index {
 		b.entry = b.target.Service.Log.EntryReader(f.Index, nil)
 	}
 	data, err := b.entry.Read(int(f.Offset), int(f.Offset)+int(f.Bytes))
 	if errors.Is(err, raftlog.ErrOutside) {
 		return false, fault.Damaged(f, err)
+	}
+	if err == nil {
+		err = room.Check(rawSize(data)) // the matcher, the selection or a gateway may decompress it
 	}
 	if err != nil {
 		return false, err

@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 )
 
@@ -75,6 +76,7 @@ type damage struct{ error }
 type cutter struct {
 	log   *raftlog.Log
 	cache *cutCache
+	room  meter.Grant // of the present delivery
 	entry raftlog.EntryReader
 	parts int   // how many batches of entry were read
 	at    []int // scratch
@@ -90,6 +92,9 @@ const mostParts = 16
 // An entry has the small batches of many publishers, and each may go to another subscriber. So only the first delivery reads all
 // of an entry from the disk, and keeps its sums. For example, 80 workers then read 1 or 2 KiB each, and not 40 KiB.
 func (c *cutter) whole(b dispatch.Batch) ([]byte, error) {
+	if err := c.room.Check(int(b.Bytes)); err != nil {
+		return nil, err
+	}
 	if c.entry.Index() == b.Index {
 		c.parts++
 		if c.parts == mostParts {
@@ -159,6 +164,9 @@ func damaged(batch []byte, err error) ([]byte, error) {
 // verify reads and checks a whole batch, and keeps it.
 func (c *cutter) verify(b dispatch.Batch, at valueAt) (message.Batch, error) {
 	data, err := c.whole(b)
+	if err == nil {
+		err = c.room.Check(rawSize(data))
+	}
 	if err != nil {
 		return message.Batch{}, err
 	}

@@ -14,7 +14,7 @@ func (r *valueRig) cut(cache *cutCache, i int) int64 {
 	r.t.Helper()
 	before, b := r.fs.bytes.Load(), r.found[i].Batch
 	at := i + 1 - int(b.First)
-	data, err := (&cutter{log: r.log, cache: cache}).some(dispatch.Batch(b), []int{at, at + 2})
+	data, err := (&cutter{room: ample(), log: r.log, cache: cache}).some(dispatch.Batch(b), []int{at, at + 2})
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -70,7 +70,7 @@ func TestCachesTellLogsApart(t *testing.T) {
 
 func TestWholeDeliveriesShareTheirEntry(t *testing.T) {
 	r := newValueRig(t, raftlog.Async, 1, false, message.Options{})
-	c := cutter{log: r.log, cache: new(cutCache)}
+	c := cutter{room: ample(), log: r.log, cache: new(cutCache)}
 	for _, v := range r.found {
 		if data, err := c.whole(dispatch.Batch(v.Batch)); err != nil || len(data) != int(v.Batch.Bytes) {
 			t.Fatalf("%d bytes: %v", len(data), err)
@@ -87,7 +87,7 @@ func TestDamagedBatchIsNotCut(t *testing.T) {
 	shifted.Offset++
 	beyond.Bytes++
 	for _, b := range []dispatch.Batch{shifted, beyond} {
-		if _, err := (&cutter{log: r.log, cache: cache}).some(b, []int{0}); !errors.As(err, new(damage)) || cache.batches.size() > 0 {
+		if _, err := (&cutter{room: ample(), log: r.log, cache: cache}).some(b, []int{0}); !errors.As(err, new(damage)) || cache.batches.size() > 0 {
 			t.Errorf("%+v: %v", b, err)
 		}
 	}
@@ -122,14 +122,14 @@ func TestScatteredDeliveriesReadOnlyTheirPartOfAnEntry(t *testing.T) {
 	r, cache := newValueRig(t, raftlog.Async, 1, false, message.Options{}), new(cutCache)
 	for i, v := range r.found {
 		before := r.fs.bytes.Load()
-		data, err := (&cutter{log: r.log, cache: cache}).whole(dispatch.Batch(v.Batch))
+		data, err := (&cutter{room: ample(), log: r.log, cache: cache}).whole(dispatch.Batch(v.Batch))
 		if _, parsed := message.ParseBatch(data); err != nil || parsed != nil || i > 0 && r.fs.bytes.Load()-before > 4<<10 {
 			t.Fatalf("batch %d took %d bytes: %v, %v", i, r.fs.bytes.Load()-before, err, parsed)
 		}
 	}
 
 	// One subscriber takes them all.
-	all, before := &cutter{log: r.log, cache: cache}, r.fs.reads.Load()
+	all, before := &cutter{room: ample(), log: r.log, cache: cache}, r.fs.reads.Load()
 	for _, v := range r.found {
 		if _, err := all.whole(dispatch.Batch(v.Batch)); err != nil {
 			t.Fatal(err)
@@ -146,7 +146,7 @@ func TestScatteredDeliveriesReadOnlyTheirPartOfAnEntry(t *testing.T) {
 			sel = append(sel, i)
 		}
 		before := r.fs.reads.Load()
-		data, err := (&cutter{log: r.log, cache: cache, scattered: true}).some(dispatch.Batch(r.found[0].Batch), sel)
+		data, err := (&cutter{room: ample(), log: r.log, cache: cache, scattered: true}).some(dispatch.Batch(r.found[0].Batch), sel)
 		got, parsed := message.ParseBatch(data)
 		if err != nil || parsed != nil || r.fs.reads.Load()-before > 3 || level > 0 && cache.batches.size() > 0 {
 			t.Fatalf("level %d took %d reads: %v, %v", level, r.fs.reads.Load()-before, err, parsed)

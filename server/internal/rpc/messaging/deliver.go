@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 )
 
@@ -54,7 +55,7 @@ func (p *subscribeStream) send(items []delivered) error {
 // deliver reads the bodies from the log and sends them: the whole stored batch, or only
 // the messages of it that were handed out.
 func (p *subscribeStream) deliver(read *cutter, d *service.Delivery) error {
-	err := p.feed.deliver(p.stream.Context(), d.Bytes, func() error { return p.loadAndSend(read, d) })
+	err := p.feed.deliver(p.stream.Context(), d.Bytes, func(room meter.Grant) error { return p.loadAndSend(room, read, d) })
 	if errors.Is(err, cluster.ErrCollected) {
 		return p.deliverMoved(read, d)
 	}
@@ -72,14 +73,14 @@ func (p *subscribeStream) whyOver() error {
 	return p.out.Ended()
 }
 
-func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {
+func (p *subscribeStream) loadAndSend(room meter.Grant, read *cutter, d *service.Delivery) error {
 	if p.over.Load() {
 		return nil // the message was released during the wait for room
 	}
 	if d.Passed != nil {
 		return p.deliverPassed(d)
 	}
-	batch, err := p.feed.load(read, d, &p.described)
+	batch, err := p.feed.load(room, read, d, &p.described)
 	if err != nil {
 		return err
 	}
@@ -94,12 +95,12 @@ func (p *subscribeStream) loadAndSend(read *cutter, d *service.Delivery) error {
 }
 
 // load returns the batch of a delivery, and describes it in out as a client gets it. It uses the memory of out again.
-func (f *feed) load(read *cutter, d *service.Delivery, out *perdurepb.Delivery) ([]byte, error) {
+func (f *feed) load(room meter.Grant, read *cutter, d *service.Delivery, out *perdurepb.Delivery) ([]byte, error) {
+	read.room = room
 	batch, ids, err := read.delivery(d, out.Ids[:0])
-	if err != nil {
-		return nil, err
+	if err == nil {
+		batch, err = f.prepare(room, batch)
 	}
-	batch, err = f.prepare(batch)
 	if err != nil {
 		read.entry = raftlog.EntryReader{} // nothing counts it during a wait for room
 		return nil, explained(d, err)

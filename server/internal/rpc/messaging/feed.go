@@ -2,8 +2,6 @@ package messaging
 
 import (
 	"context"
-	"errors"
-	"fmt"
 
 	"google.golang.org/grpc"
 
@@ -23,17 +21,15 @@ type feed struct {
 	target      *route.Target
 	clock       *dispatch.Clock // used in turns
 	ofGateway   bool
-	subscribes  bool  // otherwise it takes, and a gateway decompresses only what fits into its answer
-	reserved    int64 // by the present delivery; used by the sender
-	relayWaits  bool  // used in turns
-	closed      bool  // used in turns
+	subscribes  bool // otherwise it takes, and a gateway decompresses only what fits into its answer
+	relayWaits  bool // used in turns
+	closed      bool // used in turns
 }
 
 // open prepares the feed of a stream. The consumer needs only Heartbeat, End and Ended.
 func (f *feed) open(msg *Messaging, stream grpc.ServerStream, t *route.Target, clock *dispatch.Clock, c meter.Consumer) {
-	var announced bool
-	f.Feed, announced = msg.Guard.Deliveries(stream.Context(), t.Store.Name)
-	if announced {
+	f.Feed = msg.Guard.Feed(stream.Context(), t.Store.Name)
+	if guard.Announced(stream.Context()) {
 		c.Announce = func(bytes int64) error { return streaming.Announce(stream, t.Store.Name, bytes) }
 	}
 	f.ofGateway = guard.OfGateway(stream.Context())
@@ -41,46 +37,33 @@ func (f *feed) open(msg *Messaging, stream grpc.ServerStream, t *route.Target, c
 	f.consumer, f.target, f.clock = c, t, clock
 }
 
-// deliver calls send when so many bytes have room. A client that has not shown that it reads gets none.
-//
-// The state knows only the stored bytes of a batch, and the stream may send it decompressed. So if send fails with needsRoom,
-// deliver gets that much room, and calls it again. For example, 200 consumers then get 15 MB of zeros one after another.
-func (f *feed) deliver(ctx context.Context, bytes uint64, send func() error) error {
-	err := meter.Of(ctx).RoomFor(ctx, &f.consumer)
-	if err != nil {
-		return err
-	}
-	for {
-		f.reserved = int64(bytes)
-		err = f.Deliver(ctx, &f.consumer, f.reserved, send)
-		need, ok := errors.AsType[needsRoom](err)
-		if !ok {
-			return err
-		}
-		bytes = uint64(need)
-	}
+// deliver calls send when so many bytes have room.
+func (f *feed) deliver(ctx context.Context, bytes uint64, send func(meter.Grant) error) error {
+	return f.Deliver(ctx, &f.consumer, int64(bytes), send)
 }
 
-// needsRoom is the size of a batch that is much larger than its reservation.
-type needsRoom int64
-
-func (n needsRoom) Error() string { return fmt.Sprintf("the batch needs room for %d bytes", int64(n)) }
-
 // prepare returns a loaded batch as the stream sends it. A gateway counts the bytes that its subscriptions receive, so those get no compressed ones.
-// prepare returns needsRoom if the result would be large, and the present delivery has reserved much less.
-func (f *feed) prepare(batch []byte) ([]byte, error) {
-	size := int64(len(batch))
+//
+// The state knows only the stored bytes of a batch, so the grant may be too small. For example, 200 consumers then get 15 MB of zeros one after another.
+func (f *feed) prepare(room meter.Grant, batch []byte) ([]byte, error) {
+	size := len(batch)
 	if f.ofGateway {
-		h, _ := message.ParseHeader(batch) // Uncompressed returns the error
-		size = int64(h.HeadRawLen + h.BodyRawLen)
+		size = rawSize(batch)
 	}
+	err := room.Check(size)
 	switch {
-	case f.Counts(size) && size > f.reserved+f.reserved/4:
-		return nil, needsRoom(size)
+	case err != nil:
+		return nil, err
 	case f.ofGateway && f.subscribes:
 		return damaged(message.Uncompressed(batch))
 	}
 	return batch, nil
+}
+
+// rawSize returns the bytes of a batch when it is decompressed. It returns 0 for a damaged one, whose error the caller meets next.
+func rawSize(batch []byte) int {
+	h, _ := message.ParseHeader(batch)
+	return h.HeadRawLen + h.BodyRawLen
 }
 
 func (f *feed) wait(begins bool) {

@@ -164,7 +164,7 @@ func serveReplies[T any](p *repliesStream, out *streaming.Outbox[T], take func(c
 	msg, t := p.messaging, p.target
 	ctx, cancel := context.WithCancelCause(p.stream.Context())
 	defer cancel(nil)
-	release, err := msg.Streams.AddTo(t.Store.ID, cancel)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), t.Store.ID, cancel)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/streaming"
+	"github.com/perdure/perdure/server/meter"
 )
 
 const (
@@ -17,6 +18,8 @@ const (
 	inboxReplies  = 1024
 	inboxBytes    = 2 * streaming.StreamWindow
 	allInboxBytes = 16 * inboxBytes
+	// leastInboxBytes is the part of allInboxBytes that replies of any size may use in a small memory.
+	leastInboxBytes = 4 * inboxBytes
 	// replyCost is about what a reply takes in memory beside its message.
 	replyCost = 256
 	// mostAbsent bounds the ended inboxes that a server remembers. It forgets the oldest first, and
@@ -51,6 +54,8 @@ type routed struct {
 // inboxes passes replies to requesters, and confirmations back. Nothing of it is replicated: after a
 // change of leader, requesters open their inboxes again, and repliers send again. The zero value is empty.
 type inboxes struct {
+	divisor int // of allInboxBytes, in a small memory; 0 means 1
+
 	mu struct {
 		sync.Mutex
 		open   map[inboxKey]*inbox
@@ -121,6 +126,15 @@ func (x *inboxes) confirm(in *inbox, n uint64) error {
 	return nil
 }
 
+// fits reports whether the server has room for a reply. Small replies never wait for large ones in a small memory. The lock is held.
+func (x *inboxes) fits(bytes int) bool {
+	most := allInboxBytes
+	if bytes > meter.FreeBytes {
+		most = max(most/max(1, x.divisor), leastInboxBytes, bytes)
+	}
+	return x.mu.bytes+bytes <= most
+}
+
 // route passes a reply to an inbox and returns nil, or returns the outcome if it cannot. early says
 // that the requester may not have found this leader yet.
 func (x *inboxes) route(key inboxKey, reply *perdurepb.Reply, r routed, early bool) *perdurepb.ReplyOutcome {
@@ -133,7 +147,7 @@ func (x *inboxes) route(key inboxKey, reply *perdurepb.Reply, r routed, early bo
 		closed := known && until.IsZero()
 		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: !closed && (early || time.Now().Before(until))}
 	}
-	if len(in.unconfirmed) == inboxReplies || in.bytes > 0 && in.bytes+r.bytes > inboxBytes || x.mu.bytes+r.bytes > allInboxBytes {
+	if len(in.unconfirmed) == inboxReplies || in.bytes > 0 && in.bytes+r.bytes > inboxBytes || !x.fits(r.bytes) {
 		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: true}
 	}
 	in.unconfirmed = append(in.unconfirmed, r)

@@ -63,3 +63,14 @@ func TestInboxLimits(t *testing.T) {
 		t.Errorf("%d ended inboxes are remembered", len(x.mu.absent))
 	}
 }
+
+func TestInboxesShrinkWithTheMemory(t *testing.T) {
+	x := inboxes{divisor: 16}
+	if !x.fits(streaming.MaxReceive) {
+		t.Error("the largest reply never fits")
+	}
+	x.mu.bytes = leastInboxBytes
+	if x.fits(1<<20) || !x.fits(1000) {
+		t.Error("beside large replies, only small ones must fit")
+	}
+}

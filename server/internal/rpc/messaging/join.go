@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -62,7 +63,7 @@ func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
 	if err := p.prepare(ctx, open); err != nil {
 		return t.StreamFault(err)
 	}
-	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), t.Store.ID, p.out.End)
 	if err != nil {
 		return err
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/route"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
@@ -28,6 +29,8 @@ const (
 	changedMost = 50
 	// aloneCost is what reading one message alone costs, in bytes of a batch.
 	aloneCost = store.PickCost
+	// keptBatchMost bounds the batch that a reader keeps for its next frame. A batch of many small values is not larger.
+	keptBatchMost = 2 << 20
 )
 
 // keysKnown is a moment in the history of a store. Its lineage is 0 for a new client.
@@ -153,7 +156,12 @@ func (msg *Messaging) getKeys(ctx context.Context, t *route.Target, m *perdurepb
 		if err = errors.Join(err, none); err != nil {
 			return err
 		}
-		r.Values, err = read.all(found, m.GetMaxBytes())
+		err = msg.Guard.Answer(ctx, t.Store.Name, func(room meter.Grant) error {
+			return read.within(room, func() (err error) {
+				r.Values, err = read.all(found, m.GetMaxBytes())
+				return err
+			})
+		})
 		if !errors.Is(err, cluster.ErrCollected) {
 			return err
 		}
@@ -171,6 +179,7 @@ type keyReader struct {
 	// if the durable has more than most keys.
 	alive func(b *store.Batch, most uint64) []store.Range
 
+	room   meter.Grant         // see within
 	entry  raftlog.EntryReader // of the entry that was read last
 	last   valueAt             // the batch that was read last
 	streak int                 // how many of its messages were wanted in a row
@@ -196,33 +205,60 @@ func (msg *Messaging) keyReader(ctx context.Context, t *route.Target, name strin
 	return keyReader{log: t.Service.Log, values: &msg.values, alive: alive}
 }
 
+// within calls read with a reservation. Nothing counts what the reader keeps afterwards, so it then forgets a batch that is very large.
+func (k *keyReader) within(room meter.Grant, read func() error) error {
+	k.room = room
+	err := read()
+	k.room = meter.Grant{}
+	if meter.Large(room.Bytes()) && (k.batch.Count() <= 1 || room.Bytes() > keptBatchMost) {
+		*k = keyReader{log: k.log, values: k.values, alive: k.alive, picked: k.picked}
+	}
+	return err
+}
+
 // all reads the messages of keys for one answer. Those without a message get an empty value. most has the limits of the request.
 func (k *keyReader) all(found []store.Value, most []uint64) ([]*perdurepb.KeyedValue, error) {
 	values := make([]perdurepb.KeyedValue, len(found))
 	out := make([]*perdurepb.KeyedValue, len(found))
-	size := 0
+	limit := func(i int) uint64 {
+		if i < len(most) && most[i] != 0 {
+			return most[i]
+		}
+		return math.MaxUint64
+	}
+	size, expected := 0, 0
+	for i := range found {
+		if n := likelySize(&found[i]); n <= limit(i) {
+			expected += int(n)
+		}
+	}
+	if err := k.room.Check(min(expected, maxKeysAnswer)); err != nil {
+		return nil, err
+	}
 	for i := range found {
 		out[i] = &values[i]
 		if found[i].ID == 0 {
 			continue
 		}
-		limit := uint64(math.MaxUint64)
-		if i < len(most) && most[i] != 0 {
-			limit = most[i]
-		}
-		if err := k.readWithin(&found[i], out[i], limit); err != nil {
+		if err := k.readWithin(&found[i], out[i], limit(i)); err != nil {
 			return nil, err
 		}
 		if size += len(out[i].Body) + len(out[i].Message); size > maxKeysAnswer && len(found) > 1 {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the values of these %d keys have more than %d bytes; read fewer keys at once", len(found), maxKeysAnswer)
 		}
+		if err := k.room.Check(size); err != nil {
+			return nil, err
+		}
 	}
 	return out, nil
 }
 
+// likelySize returns the average stored size of the messages in the batch of a key.
+func likelySize(v *store.Value) uint64 { return uint64(v.Batch.Bytes / max(1, v.Batch.Count)) }
+
 // readWithin is read for a message of at most so many bytes. It does not load one that is probably larger.
 func (k *keyReader) readWithin(v *store.Value, out *perdurepb.KeyedValue, most uint64) error {
-	size := uint64(v.Batch.Bytes / max(1, v.Batch.Count))
+	size := likelySize(v)
 	if size <= most {
 		if err := k.read(v, out); err != nil {
 			return err
@@ -300,6 +336,9 @@ func (k *keyReader) openWhole(v *store.Value) error {
 // openBatch reads the whole batch of a key, after seek.
 func (k *keyReader) openBatch(v *store.Value) error {
 	data, err := k.bytes(v, 0, int(v.Batch.Bytes))
+	if err == nil {
+		err = k.room.Check(rawSize(data))
+	}
 	if err != nil {
 		return err
 	}
@@ -329,6 +368,9 @@ func costly(b message.Batch) bool {
 
 // bytes returns the bytes [from, to) of the batch of a key, verified.
 func (k *keyReader) bytes(v *store.Value, from, to int) ([]byte, error) {
+	if err := k.room.Check(to - from); err != nil {
+		return nil, err
+	}
 	data, err := k.entry.Read(int(v.Batch.Offset)+from, int(v.Batch.Offset)+to)
 	if errors.Is(err, raftlog.ErrOutside) {
 		return nil, damagedKey(v, err)
@@ -350,7 +392,7 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 	describeValue(v, out)
 	at := placeOf(k.log, v)
 	if k.values.get(at, out) {
-		return nil
+		return k.room.Check(len(out.Body) + len(out.Message))
 	}
 	known := k.has(v)
 	if !known && v.Batch.Count > 1 {
@@ -364,6 +406,9 @@ func (k *keyReader) read(v *store.Value, out *perdurepb.KeyedValue) error {
 		k.keepAll(v)
 	}
 	if err := k.take(v, out); err != nil {
+		return err
+	}
+	if err := k.room.Check(len(out.Body) + len(out.Message)); err != nil { // its batch may have been present
 		return err
 	}
 	if alone := outlined && k.batch.Count() == 1; len(out.Body) <= valueMost && (!alone || k.values.admits()) {

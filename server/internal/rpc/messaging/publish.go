@@ -15,6 +15,7 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -99,7 +100,7 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 		messaging: msg, stream: stream, target: t, out: streaming.NewOutbox[published](), window: make(streaming.Window, publishWindow), liveness: liveness(t),
 		bySubject: open.GetBySubject(), wanted: open.GetMustBeWanted(), closed: msg.Virtual.RefusesBatches(ctx, open.GetEndpoint()),
 	}
-	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), t.Store.ID, p.out.End)
 	if err != nil {
 		return err
 	}

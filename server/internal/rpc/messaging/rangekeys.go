@@ -104,18 +104,24 @@ func (r *keyRange) look(ctx context.Context, n int) (err error) {
 
 // send sends one frame with at most so many keys of the queue. It reports whether the client has everything.
 func (r *keyRange) send(ctx context.Context, most int) (all bool, err error) {
-	if err := r.held.Room(ctx); err != nil {
-		return false, err
+	values := make([]perdurepb.KeyedValue, min(most, len(r.queue.keys)))
+	frame := &perdurepb.WatchKeysResponse{Values: make([]*perdurepb.KeyedValue, 0, len(values))}
+	err = r.frame(ctx, func() error { return r.fill(frame, values) })
+	return frame.Present, err
+}
+
+// fill adds keys to a frame, in the memory of values, and sends it. After [meter.NeedsRoom], it continues where it was.
+func (r *keyRange) fill(frame *perdurepb.WatchKeysResponse, values []perdurepb.KeyedValue) error {
+	q, size, all := &r.queue, 0, false
+	for _, v := range frame.Values {
+		size += sizeOf(v)
 	}
-	q := &r.queue
-	values := make([]perdurepb.KeyedValue, min(most, len(q.keys)))
-	frame, size := &perdurepb.WatchKeysResponse{Values: make([]*perdurepb.KeyedValue, 0, len(values))}, 0
-	for i := 0; i < len(values) && size < watchBytes && !all; i++ {
+	for i := len(frame.Values); i < len(values) && size < watchBytes && !all; i++ {
 		f, v := &q.keys[0].Value, &values[i]
 		err := q.take(v)
 		if errors.Is(err, cluster.ErrCollected) {
 			if *f == r.lost {
-				return false, r.outdated()
+				return r.outdated()
 			}
 			r.lost = *f
 			q.forget() // the message has moved, or the cursor keeps it now
@@ -126,13 +132,12 @@ func (r *keyRange) send(ctx context.Context, most int) (all bool, err error) {
 			break
 		}
 		if err != nil {
-			return false, r.lostValue(f, err)
+			return r.lostValue(f, err)
 		}
 		frame.Values = append(frame.Values, v)
-		size += len(v.Key) + len(v.Body) + len(v.Message)
+		size += sizeOf(v)
 		all, r.left = r.left == 1, max(r.left, 1)-1
 	}
-	all = all || q.ended && len(q.keys) == 0
-	frame.Present = all
-	return all, r.held.Behind(size, func() error { return r.stream.Send(frame) })
+	frame.Present = all || q.ended && len(q.keys) == 0
+	return r.sendValues(frame, size)
 }

@@ -124,7 +124,7 @@ func (p *subscribeStream) begin(ctx context.Context, end func(error)) error {
 	p.target, p.out, p.liveness = t, streaming.NewOutbox[delivered](), liveness(t)
 	p.window, p.steers, p.posted = make(streaming.Window, settleWindow), make(streaming.Window, settleWindow), make(chan struct{}, maxPosted)
 	p.idle = open.GetIdle()
-	if p.release, err = msg.Streams.AddTo(t.Store.ID, p.out.End); err != nil {
+	if p.release, err = msg.Streams.Add(guard.OwnerOf(ctx), t.Store.ID, p.out.End); err != nil {
 		return err
 	}
 	if f := t.Suspended(); f != nil {

@@ -100,7 +100,7 @@ func (msg *Messaging) Take(stream perdurepb.Messages_TakeServer) error {
 	p.own = dispatch.Caller{
 		ID: cmp.Or(first.GetProcess(), rand.Uint64()|1), Name: first.GetName(), Address: who.Address, User: who.Name, Endpoint: first.GetEndpoint(), Brief: true,
 	}
-	release, err := msg.Streams.AddTo(t.Store.ID, p.out.End)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), t.Store.ID, p.out.End)
 	if err != nil {
 		return err
 	}
@@ -413,16 +413,16 @@ func (p *takeStream) deliver(ctx context.Context, read *cutter, a *service.Answe
 	for i := range a.Deliveries {
 		bytes += a.Deliveries[i].Bytes
 	}
-	if p.feed.Counts(int64(bytes)) {
+	if meter.Large(int64(bytes)) {
 		err = p.flush() // the earlier answers need not wait
 		if err != nil {
 			return err
 		}
 	}
 	added := 0
-	return p.feed.deliver(ctx, bytes, func() error {
-		err := p.addAll(ctx, read, a, &added, outcome)
-		if err != nil || !p.feed.Counts(p.feed.reserved) {
+	return p.feed.deliver(ctx, bytes, func(room meter.Grant) error {
+		err := p.addAll(ctx, room, read, a, &added, outcome)
+		if err != nil || !meter.Large(room.Bytes()) {
 			return err
 		}
 		return p.flush()
@@ -446,13 +446,13 @@ func (p *takeStream) ifAbandoned() error {
 func (p *takeStream) whyUnwanted() error { return cmp.Or(p.out.Ended(), p.ifAbandoned()) }
 
 // addAll adds the deliveries of an answer that are not added yet, and then its outcome.
-func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer, added *int, outcome *perdurepb.TakeOutcome) error {
+func (p *takeStream) addAll(ctx context.Context, room meter.Grant, read *cutter, a *service.Answer, added *int, outcome *perdurepb.TakeOutcome) error {
 	for ; *added < len(a.Deliveries); *added++ {
-		err := p.add(ctx, read, a.Lease, &a.Deliveries[*added])
+		err := p.add(ctx, room, read, a.Lease, &a.Deliveries[*added])
 		if err == nil {
 			continue
 		}
-		_, larger := errors.AsType[needsRoom](err)
+		_, larger := errors.AsType[meter.NeedsRoom](err)
 		if larger {
 			return cmp.Or(p.flush(), err)
 		}
@@ -470,9 +470,9 @@ func (p *takeStream) addAll(ctx context.Context, read *cutter, a *service.Answer
 }
 
 // add reads the messages of a delivery, and adds them to the frame.
-func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *service.Delivery) error {
+func (p *takeStream) add(ctx context.Context, room meter.Grant, read *cutter, lease uint64, d *service.Delivery) error {
 	described := new(perdurepb.Delivery)
-	batch, err := p.feed.load(read, d, described)
+	batch, err := p.feed.load(room, read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
 		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
@@ -484,7 +484,7 @@ func (p *takeStream) add(ctx context.Context, read *cutter, lease uint64, d *ser
 		case len(moved.Ranges) == 0:
 			return nil
 		}
-		return p.add(ctx, read, lease, &moved)
+		return p.add(ctx, room, read, lease, &moved)
 	}
 	if err == nil && p.bytes > 0 && p.bytes+len(batch) > takeFrameBytes {
 		err = p.flush()

@@ -161,6 +161,7 @@ func (msg *Messaging) divideCaches(d int) {
 	v, c := &msg.values, &msg.cuts
 	v.values.divisor, v.outlines.divisor, v.sums.divisor, v.directories.divisor = d, d, d, d
 	c.batches.divisor, c.outlines.divisor, c.sums.divisor = d, d, d
+	msg.inboxes.divisor = d
 }
 
 // CachedBytes returns the memory that keeps parts of logs for readers of keys and for partial deliveries.

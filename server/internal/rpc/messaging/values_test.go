@@ -2,7 +2,10 @@ package messaging
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -12,7 +15,9 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/clustertest"
 	"github.com/perdure/perdure/cluster/raftlog"
+	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/meter"
 	"github.com/perdure/perdure/store"
 )
 
@@ -87,8 +92,32 @@ func newValueRig(t *testing.T, mode raftlog.Mode, perBatch int, fields bool, o m
 	return r
 }
 
+// ample returns a grant that covers every batch of these tests.
+func ample() (room meter.Grant) {
+	feed := meter.New(meter.Limit, slog.New(slog.DiscardHandler)).Feed(meter.Delivers, meter.Party{})
+	_ = feed.Load(context.Background(), func(g meter.Grant) error { // the meter is empty
+		room = g
+		return g.Check(8 << 20)
+	})
+	return room
+}
+
+func TestReadersLoadNoLargeBatchWithoutAGrant(t *testing.T) {
+	for _, o := range []message.Options{{}, {Body: message.CompressZstd}} {
+		r := newValueRig(t, raftlog.Async, 500, false, o)
+		keys := r.reader()
+		keys.room = meter.Grant{}
+		_, errOfCut := (&cutter{log: r.log, cache: new(cutCache)}).some(dispatch.Batch(r.found[0].Batch), []int{0})
+		for _, err := range []error{errOfCut, keys.read(&r.found[0], new(perdurepb.KeyedValue))} {
+			if need, _ := errors.AsType[meter.NeedsRoom](err); need < 500<<10 {
+				t.Errorf("%+v: the reader ends with %v", o, err)
+			}
+		}
+	}
+}
+
 func (r *valueRig) reader() *keyReader {
-	return &keyReader{log: r.log, values: &r.cache, alive: func(b *store.Batch, most uint64) []store.Range {
+	return &keyReader{room: ample(), log: r.log, values: &r.cache, alive: func(b *store.Batch, most uint64) []store.Range {
 		if r.keys > most {
 			return nil
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/route"
@@ -46,6 +47,8 @@ type keyStream struct {
 	opened    *perdurepb.KeysOpened
 	read      keyReader
 	held      *meter.Call
+	feed      *meter.Feed
+	consumer  *meter.Consumer
 }
 
 // keyWatch is one watcher's stream.
@@ -53,8 +56,7 @@ type keyWatch struct {
 	*keyStream
 	matcher *message.Matcher
 	watcher service.Watcher
-	feed    *meter.Feed // nil unless the watcher is a gateway
-	relayed bool        // that gateway is of another server
+	full    int // bytes of a frame
 
 	at      message.ID      // the watcher has everything up to it
 	until   message.ID      // up to here it gets present values only
@@ -94,7 +96,7 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 	if w.target, err = msg.Finder.FreshTarget(ctx, m.GetEndpoint(), stale); err != nil {
 		return msg.keysFault(err, w.target)
 	}
-	release, err := msg.Streams.AddTo(w.target.Store.ID, cancel)
+	release, err := msg.Streams.Add(guard.OwnerOf(ctx), w.target.Store.ID, cancel)
 	if err != nil {
 		return err
 	}
@@ -103,7 +105,12 @@ func (msg *Messaging) WatchKeys(m *perdurepb.WatchKeysRequest, stream perdurepb.
 		return msg.keysFault(err, w.target)
 	}
 	w.read = msg.keyReader(ctx, w.target, w.opened.GetDurable())
-	w.feed, w.relayed = msg.Guard.Feed(ctx, w.target.Store.Name)
+	w.feed, w.consumer = msg.Guard.Feed(ctx, w.target.Store.Name), guard.Reader(stream, w.target.Store.Name, cancel)
+	w.consumer.Flush = func() error { return guard.FlushKeys(ctx, stream) }
+	w.full = watchBytes
+	if guard.OfGateway(ctx) {
+		w.full = feedBytes
+	}
 	if err = msg.Process.SendUntil(ctx, run); err == nil {
 		return nil
 	}
@@ -117,6 +124,18 @@ func (s *keyStream) sendOpened() error {
 	return s.stream.Send(&perdurepb.WatchKeysResponse{Opened: o})
 }
 
+// frame calls fill, which reads values and sends one frame. If a value needs more room, frame reserves that, and calls fill again.
+func (s *keyStream) frame(ctx context.Context, fill func() error) error {
+	return s.feed.Deliver(ctx, s.consumer, 0, func(room meter.Grant) error { return s.read.within(room, fill) })
+}
+
+// sendValues sends a frame whose values have so many bytes. What exceeds a usual frame has its reservation.
+func (s *keyStream) sendValues(r *perdurepb.WatchKeysResponse, size int) error {
+	return s.held.Behind(min(size, 2*watchBytes), func() error { return s.stream.Send(r) })
+}
+
+func sizeOf(v *perdurepb.KeyedValue) int { return len(v.Key) + len(v.Body) + len(v.Message) }
+
 // lostValue adds the key to an error that says that its value is lost.
 func (s *keyStream) lostValue(v *store.Value, err error) error {
 	if _, lost := fault.LostEntry(err); !lost {
@@ -129,7 +148,6 @@ func (s *keyStream) lostValue(v *store.Value, err error) error {
 
 // run sends values until the watcher has enough.
 func (w *keyWatch) run(ctx context.Context) error {
-	defer w.feed.Release()
 	t, o := w.target, w.opened
 	if known := w.request.GetLineage(); known != 0 && known != o.GetLineage() {
 		return w.replaced()
@@ -213,13 +231,7 @@ func (w *keyWatch) logAhead() error {
 // wait waits for changes, and sends heartbeats meanwhile.
 func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 	if len(w.owed) == 0 {
-		if w.missing = 0; w.feed.Holds() {
-			w.read = w.messaging.keyReader(ctx, w.target, w.opened.GetDurable())
-			if err := w.heartbeat(ctx); err != nil { // gRPC takes it when the values have left
-				return err
-			}
-			w.feed.Release()
-		}
+		w.missing = 0
 	} else { // the log is ahead of the service, or the next change is about to come
 		if w.missing++; w.missing > missingMost {
 			return w.logAhead()
@@ -340,42 +352,40 @@ func (w *keyWatch) changes(d store.Durable, last message.ID) (values []store.Val
 
 // send sends what the watcher wants of the values. all says that there were no others.
 func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) error {
-	if err := w.held.Room(ctx); err != nil {
-		return err
-	}
-	r := &perdurepb.WatchKeysResponse{}
-	size, full := 0, watchBytes
-	if w.feed != nil {
-		full = feedBytes
-	}
-	for i := range found {
-		v, err := w.value(ctx, &found[i])
-		if n := len(r.Values); n > 0 && errors.Is(err, cluster.ErrDamaged) { // the client gets the values before it
+	for done := false; !done; {
+		r, size := &perdurepb.WatchKeysResponse{}, 0
+		err := w.frame(ctx, func() error {
+			for ; len(found) > 0 && size < w.full; found = found[1:] {
+				v, err := w.value(ctx, &found[0])
+				if len(r.Values) > 0 && errors.Is(err, cluster.ErrDamaged) {
+					break // the client gets the values before it
+				}
+				if err != nil {
+					return w.lostValue(&found[0], err)
+				}
+				if v != nil {
+					r.Values = append(r.Values, v)
+					size += sizeOf(v)
+				}
+			}
+			done = len(found) == 0 && size < w.full
+			if done {
+				return w.sendLast(r, size, all)
+			}
 			if !w.scans {
-				r.NextId = r.Values[n-1].Id
+				r.NextId = r.Values[len(r.Values)-1].Id // the client may continue here
 			}
-			if err := w.held.Behind(size, func() error { return w.stream.Send(r) }); err != nil {
-				return err
-			}
-		}
+			return w.sendValues(r, size)
+		})
 		if err != nil {
-			return w.lostValue(&found[i], err)
-		}
-		if v == nil {
-			continue
-		}
-		r.Values = append(r.Values, v)
-		if size += len(v.Key) + len(v.Body) + len(v.Message); size < full {
-			continue
-		}
-		if !w.scans {
-			r.NextId = v.Id // the client may continue here
-		}
-		if err := w.held.Behind(size, func() error { return w.stream.Send(r) }); err != nil {
 			return err
 		}
-		r, size = &perdurepb.WatchKeysResponse{}, 0
 	}
+	return nil
+}
+
+// sendLast sends the frame that ends the values of one look, unless it would tell the watcher nothing.
+func (w *keyWatch) sendLast(r *perdurepb.WatchKeysResponse, size int, all bool) error {
 	if !w.scans {
 		r.NextId = uint64(w.at)
 	}
@@ -386,36 +396,14 @@ func (w *keyWatch) send(ctx context.Context, found []store.Value, all bool) erro
 	if len(r.Values) == 0 && !r.Present {
 		return nil
 	}
-	return w.held.Behind(size, func() error { return w.stream.Send(r) })
+	return w.sendValues(r, size)
 }
 
-// value returns what the watcher gets of a change, or nil. For a gateway, it takes room before it loads a large value.
+// value returns what the watcher gets of a change, or nil.
 func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedValue, error) {
 	if !strings.HasPrefix(f.Key, w.request.GetPrefix()) {
 		return nil, nil
 	}
-	room := int64(f.Batch.Bytes) + 2*int64(f.Batch.Bytes/max(1, f.Batch.Count)) // the batch, and a value in each of two frames
-	for {
-		if err := w.feed.Hold(ctx, room); err != nil {
-			return nil, err
-		}
-		v, err := w.newest(ctx, f)
-		size := 2 * int64(len(v.GetBody())+len(v.GetMessage()))
-		switch {
-		case err != nil || !w.feed.Counts(size):
-			return v, err
-		case size > room: // it is compressed, or larger than its neighbours; it waits for room in the log
-			room, w.read = size/2*3, w.messaging.keyReader(ctx, w.target, w.opened.GetDurable())
-		case w.relayed:
-			return v, w.stream.Send(&perdurepb.WatchKeysResponse{RoomBytes: uint64(size / 2 * 3)})
-		default:
-			return v, nil
-		}
-	}
-}
-
-// newest is value without the room.
-func (w *keyWatch) newest(ctx context.Context, f *store.Value) (*perdurepb.KeyedValue, error) {
 	delete(w.owed, f.Key)
 	for polls := 0; ; {
 		v, err := w.load(f)

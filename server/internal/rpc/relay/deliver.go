@@ -1,14 +1,18 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/server/fault"
+	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/meter"
 )
@@ -18,8 +22,8 @@ const waitingHeartbeat = 250 * time.Millisecond
 
 // ownFrames are the frames that a relay itself sends on the stream of a consumer.
 type ownFrames struct {
-	heartbeat any                  // to the client
-	waits     func(waits bool) any // to the leader, which stops the clock of the stream meanwhile
+	heartbeat any                  // to the client; nil if the stream has none between two deliveries
+	waits     func(waits bool) any // to the leader, which stops the clock of the stream meanwhile; nil if the stream only reads
 }
 
 // consumers has each method whose deliveries the leader announces.
@@ -30,18 +34,50 @@ var consumers = map[string]ownFrames{
 	perdurepb.Messages_Take_FullMethodName: {
 		&perdurepb.TakeResponse{}, func(waits bool) any { return &perdurepb.TakeRequest{RelayWaits: &waits} },
 	},
+	perdurepb.Messages_Browse_FullMethodName:    {heartbeat: &perdurepb.BrowseResponse{}},
+	perdurepb.Messages_WatchKeys_FullMethodName: {},
+}
+
+// reads has each method whose only answer has stored messages. The function returns an empty request.
+var reads = map[string]func() any{
+	perdurepb.Messages_GetKeys_FullMethodName:  func() any { return new(perdurepb.GetKeysRequest) },
+	perdurepb.Admin_DeadLetters_FullMethodName: func() any { return new(perdurepb.DeadLettersRequest) },
+}
+
+// read relays one of these. It calls again when it has the room that the other server has asked for; see [guard.Guard.Answer].
+func (r *Relay) read(onward context.Context, c *grpc.ClientConn, method string, to grpc.ServerStream, request any) error {
+	err := to.RecvMsg(request)
+	if err != nil {
+		return fault.OfReceive(err)
+	}
+	var answer perdurepb.RawFrame
+	err = r.Guard.Answer(to.Context(), "", func(room meter.Grant) error {
+		var trailer metadata.MD
+		err := c.Invoke(guard.Reading(onward, room), method, request, &answer, grpc.Trailer(&trailer))
+		return cmp.Or(guard.NeededRoom(trailer), err)
+	})
+	if err == nil {
+		err = to.SendMsg(&answer)
+	}
+	if err != nil {
+		answer.Release()
+	}
+	return err
 }
 
 // deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
 func (r *Relay) deliver(ctx context.Context, from *upstream, to grpc.ServerStream, own ownFrames, cancel context.CancelCauseFunc) error {
-	c := &meter.Consumer{Heartbeat: func() error { return to.SendMsg(own.heartbeat) }, Every: waitingHeartbeat}
+	c := &meter.Consumer{Every: waitingHeartbeat, Flush: func() error { return guard.FlushKeys(ctx, to) }}
+	if own.heartbeat != nil {
+		c.Heartbeat = func() error { return to.SendMsg(own.heartbeat) }
+	}
 	c.End = func(why error) {
 		cancel(why)
 		meter.Of(to.Context()).Disconnect() // nothing else ends a send to a remote client
 	}
 	c.Waits = func(begins bool) {
 		from.waits.Store(begins)
-		if from.telling.CompareAndSwap(false, true) {
+		if own.waits != nil && from.telling.CompareAndSwap(false, true) {
 			r.Process.Spawn(func() { from.tell(own) }) // the leader may not read until its delivery has left
 		}
 	}
@@ -49,8 +85,7 @@ func (r *Relay) deliver(ctx context.Context, from *upstream, to grpc.ServerStrea
 	for {
 		err := copyFrames(from, to, f, c)
 		if err == nil {
-			feed, _ := r.Guard.Deliveries(to.Context(), f.Store)
-			err = feed.Deliver(ctx, c, f.Bytes, func() error { return copyFrames(from, to, f, nil) })
+			err = r.Guard.Feed(to.Context(), f.Store).Deliver(ctx, c, f.Bytes, func(meter.Grant) error { return copyFrames(from, to, f, nil) })
 		}
 		if err != nil {
 			return statusOf(err)

@@ -248,13 +248,16 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	if err != nil {
 		return fault.Of(err)
 	}
-	window, copyBack, codec := int32(relayWindow), back, streaming.FrameCodec()
+	window := int32(relayWindow)
 	frames, delivers := consumers[method]
-	if delivers {
+	ofGateway := !guard.OwnerOf(stream.Context()).Client
+	switch {
+	case delivers && frames.waits != nil:
 		behalf = guard.Reserving(behalf)
-	}
-	if meter.Of(stream.Context()) == nil && method == perdurepb.Messages_WatchKeys_FullMethodName {
-		window, copyBack, codec, behalf = narrowWindow, r.feed, perdurepb.Codec(), guard.Reserving(behalf)
+	case ofGateway && method == perdurepb.Messages_WatchKeys_FullMethodName:
+		window, behalf = narrowWindow, guard.Reading(guard.Reserving(behalf), meter.Grant{})
+	case delivers:
+		behalf = guard.Reading(behalf, meter.Grant{})
 	}
 	c, err := r.conn(to, window)
 	if err != nil {
@@ -262,31 +265,40 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	}
 	ctx, cancel := context.WithCancelCause(behalf)
 	defer cancel(nil)
-	release, err := r.Streams.Add(func(why error) { cancel(fault.Unrelayed(why)) })
+	release, err := r.Streams.Add(guard.OwnerOf(ctx), 0, func(why error) { cancel(fault.Unrelayed(why)) })
 	if err != nil {
 		return fault.Of(err)
 	}
 	defer release()
 	// The other server does not know whether the client reads, and would load messages for it.
-	if err := meter.Of(ctx).Room(ctx); err != nil {
+	if err := meter.Of(ctx).RoomFor(ctx, &meter.Consumer{}); err != nil {
 		return err
 	}
 	onward, end := r.onward(ctx, c, method)
 	defer end()
-	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodecV2(codec))
-	if err == nil {
-		up := &upstream{ClientStream: there}
-		r.Process.Spawn(func() { forward(stream, up, cancel) })
-		if delivers {
-			err = r.deliver(ctx, up, stream, frames, cancel)
-		} else {
-			err = copyBack(there, stream)
-		}
+	if request := reads[method]; request != nil && !ofGateway { // a gateway has reserved for itself
+		err = r.read(onward, c, method, stream, request())
+	} else {
+		err = r.copyBoth(ctx, onward, c, method, stream, cancel)
 	}
 	if cause := context.Cause(ctx); cause != nil && stream.Context().Err() == nil {
 		return cause
 	}
 	return err
+}
+
+// copyBoth opens the stream to the other server, and copies the frames of both directions.
+func (r *Relay) copyBoth(ctx, onward context.Context, c *grpc.ClientConn, method string, stream grpc.ServerStream, cancel context.CancelCauseFunc) error {
+	there, err := c.NewStream(onward, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, method, grpc.ForceCodecV2(streaming.FrameCodec()))
+	if err != nil {
+		return err
+	}
+	up := &upstream{ClientStream: there}
+	r.Process.Spawn(func() { forward(stream, up, cancel) })
+	if frames, delivers := consumers[method]; delivers {
+		return r.deliver(ctx, up, stream, frames, cancel)
+	}
+	return back(there, stream)
 }
 
 // forward copies what the client sends. A frame is read only when the last one has left, so
@@ -303,9 +315,19 @@ func forward(from grpc.ServerStream, to grpc.ClientStream, cancel context.Cancel
 			cancel(fault.OfReceive(err))
 			return
 		}
+		var left <-chan struct{}
+		if f.Len() > streaming.LargeFrame {
+			left = f.Left()
+		}
 		if to.SendMsg(&f) != nil {
 			f.Release()
 			return // the other direction has the reason
+		}
+		if left != nil { // the meter counts the frame only until the next receive
+			select {
+			case <-left:
+			case <-from.Context().Done():
+			}
 		}
 	}
 }
@@ -337,34 +359,6 @@ func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame
 		}
 		if err := held.Behind(relayWindow, func() error { return to.SendMsg(&f.Raw) }); err != nil {
 			f.Raw.Release()
-			return err
-		}
-	}
-}
-
-// feed is back for the watch of a gateway. The other server announces each large value, and feed takes room before it reads that.
-func (r *Relay) feed(from grpc.ClientStream, to grpc.ServerStream) error {
-	var feed *meter.Feed
-	defer func() { feed.Release() }()
-	for {
-		f := new(perdurepb.WatchKeysResponse)
-		err := from.RecvMsg(f)
-		switch {
-		case errors.Is(err, io.EOF):
-			return nil
-		case err != nil:
-		case f.GetRoomBytes() > 0:
-			err = feed.Hold(to.Context(), int64(f.GetRoomBytes()))
-		default:
-			if feed == nil {
-				feed, _ = r.Guard.Feed(to.Context(), f.GetOpened().GetStore())
-			}
-			idle := len(f.GetValues()) == 0
-			if err = to.SendMsg(f); idle { // gRPC takes it when the values have left
-				feed.Release()
-			}
-		}
-		if err != nil {
 			return err
 		}
 	}

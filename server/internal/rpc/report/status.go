@@ -105,6 +105,7 @@ func (rep *Reporter) Status(ctx context.Context, m *perdurepb.StatusRequest) (*p
 	addToRealm(r, rep.GatewayProblems()...)
 	addToRealm(r, rep.DiskProblems()...)
 	addToRealm(r, rep.Process.Memory.Report().Problem())
+	addToRealm(r, rep.waitingCalls()...)
 	if why := rep.BackupFailure(); why != "" {
 		text := fmt.Sprintf("the backup schedule of server %s has failed: %s", rep.Process.Name, strings.ToValidUTF8(why, "?"))
 		addToRealm(r, findings.Finding{Kind: findings.BackupFailed, Server: rep.Process.Name, Text: text, Problem: true})
