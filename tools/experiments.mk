@@ -117,9 +117,8 @@ greedy: ## what one greedy client with 10,000 connections costs the others; then
 	go build -o $(GREEDY) ./cmd/perdure
 	go test -tags integration ./integration/greedy -run 'GreedyClient|KeepsItsRate' -v -count 1 -timeout 30m -program $(GREEDY) -connections 10000 -lasting 10s -flat-out; status=$$?; rm -f $(GREEDY); exit $$status
 
-guards: ## every route under every misuse at a server with 1 GiB: each kind with three times the requests of CI, and then all kinds at once; ARGS=
-	go test -tags integration ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s $(ARGS)
-	go test -tags integration ./integration/greedy -run TestGuards/all_at_once -v -count 1 -timeout 1h -stay 5s -mixed $(ARGS)
+guards: ## every route under every misuse at a server with 1 GiB: each kind, and then all kinds at once, with three times the requests of CI; ARGS=
+	go test -tags integration ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s -mixed $(ARGS)
 
 backlogs: ## servers under a memory cap: each kind of backlog, every call with a body, broadcasts, 2,000 idle workers, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk
 	go test -tags integration,disks ./integration/greedy -run UnderMemoryCap -v -count 1 -timeout 2h -backlogs
