@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -47,6 +48,7 @@ func testLoadBadFiles(t *testing.T) {
 		}
 		return last
 	}
+	time.Sleep(time.Minute) // a new leader adds entries of its own, also after it is ready
 	before := last()
 	flipped := bytes.Clone(file)
 	flipped[len(file)/2] ^= 1

@@ -143,7 +143,7 @@ func TestFastClientWaits(t *testing.T) {
 			t.Error("read more than the limit allows")
 		default:
 		}
-		call.handled = limit
+		call.Received(limit - messagePrefix)
 		call.Await() // the handler has processed it
 		<-read
 		if isClosed(fast) || isClosed(small) {
