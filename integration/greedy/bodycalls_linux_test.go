@@ -319,7 +319,7 @@ func (r *bodiesRun) request(base, call, body string, caller int) (*http.Response
 	return http.DefaultClient.Do(request)
 }
 
-var clearRefusal = regexp.MustCompile(`OVERLOADED|try again|has more than|too large`)
+var clearRefusal = regexp.MustCompile(`OVERLOADED|try again|no answer has come in time|has more than|too large`)
 
 // answer returns the text of a successful answer.
 func (r *bodiesRun) answer(base, call, body string, caller int) ([]byte, error) {

@@ -1,6 +1,7 @@
 package guard
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"strconv"
@@ -70,13 +71,18 @@ func Reader(stream grpc.ServerStream, store string, end func(error)) *meter.Cons
 }
 
 // FlushKeys returns when the frames of a stream of keys have left. An empty frame would tell a client that it has all changes.
-// So the meter watches the socket instead. A gateway has none, and gets a frame that its client skips.
+// So the meter watches the socket instead.
+//
+// A gateway has none, and gets two frames that its client skips. The first is larger than the window of a watch, so the second leaves only when
+// the client reads on. By then the gateway has passed the value on. Otherwise values would pile up in the gateway while it encodes them.
 func FlushKeys(ctx context.Context, stream grpc.ServerStream) error {
 	if operatorOf(ctx) != nil {
-		return stream.SendMsg(&perdurepb.WatchKeysResponse{RoomBytes: 1})
+		return cmp.Or(stream.SendMsg(filler), stream.SendMsg(&perdurepb.WatchKeysResponse{RoomBytes: 1}))
 	}
 	return meter.Of(ctx).AwaitLeft(ctx)
 }
+
+var filler = &perdurepb.WatchKeysResponse{RoomBytes: 1, Values: []*perdurepb.KeyedValue{{Body: make([]byte, 256<<10)}}}
 
 // Answer calls load, which builds the only answer of a call from the messages of a store.
 //
