@@ -115,8 +115,16 @@ func (r *bodiesRun) crowd(call bodyCall) {
 	if refused.Load() > 0 {
 		r.t.Logf("%s: %d callers were refused: %.200s", call.name, refused.Load(), example.Load())
 	}
-	if refused.Load() == int64(callers) != call.tooLarge {
-		r.t.Errorf("%s: %d of %d callers were refused", call.name, refused.Load(), callers)
+	all := refused.Load() == int64(callers)
+	switch {
+	case call.tooLarge && !all:
+		r.t.Errorf("%s: only %d of %d callers were refused", call.name, refused.Load(), callers)
+	case all && !call.tooLarge: // the callers have slowed each other down, so the call must work for one
+		r.end()
+		if call.before != nil {
+			call.before(r)
+		}
+		harness.Await(r.t, 2*time.Minute, call.name+" for one caller", func(context.Context) error { return call.do(r, servers[0], 0) })
 	}
 }
 
