@@ -129,7 +129,7 @@ func (s *keyStream) frame(ctx context.Context, fill func() error) error {
 	return s.feed.Deliver(ctx, s.consumer, 0, func(room meter.Grant) error { return s.read.within(room, fill) })
 }
 
-// sendValues sends a frame whose values have so many bytes. What exceeds a usual frame has its reservation.
+// sendValues sends a frame whose values have size bytes. It counts at most a usual frame, because the feed has reserved memory for a larger one.
 func (s *keyStream) sendValues(r *perdurepb.WatchKeysResponse, size int) error {
 	return s.held.Behind(min(size, 2*watchBytes), func() error { return s.stream.Send(r) })
 }
