@@ -1,6 +1,7 @@
 package raftlog
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"sync/atomic"
@@ -33,6 +34,15 @@ func (l *Log) SumsOf(data []byte, offset int) *Sums {
 // costs about as much as reading a part.
 const summedLeast = 8 << 10
 
+// A reader reserves memory only for its part of an entry, but the checksum covers the whole, and a transaction can make that 30 MB.
+// So few large entries are read from the disk at once, and a reader keeps no large rest.
+//
+// For example, 200 consumers each want 1 KB of such an entry. Two read it at a time, and each keeps its kilobyte and the sums.
+const (
+	largeEntry = 2 << 20 // bytes; a replica seals many commands into a smaller one
+	largeReads = 2       // of one engine at once
+)
+
 // ErrOutside means that a reader asked for bytes that an entry does not have.
 var ErrOutside = errors.New("raftlog: the bytes are outside the entry")
 
@@ -44,6 +54,7 @@ type EntryReader struct {
 	sums  *Sums
 	whole []byte // once all of the entry was read
 	all   bool   // see ReadWhole
+	fresh bool   // the reader has made the sums, and NewSums has not returned them yet
 }
 
 // EntryReader returns a reader of the entry at index. sums come from SumsOf, or from an earlier
@@ -81,12 +92,22 @@ func (r *EntryReader) Read(from, to int) ([]byte, error) {
 	if from < 0 || from > to || to > len(r.whole) {
 		return nil, fmt.Errorf("%w: %d to %d of %d", ErrOutside, from, to, len(r.whole))
 	}
-	return r.whole[from:to:to], nil
+	part := r.whole[from:to:to]
+	if len(r.whole)-len(part) > largeEntry && !r.log.InMemory(r.index) {
+		part = bytes.Clone(part)
+		r.sums, r.fresh = r.log.SumsOf(r.whole, 0), true
+		r.whole, r.all = nil, false
+	}
+	return part, nil
 }
 
 // NewSums returns the sums for later readers after a Read, once. It returns nil if the
 // reader was given sums, or if they would save nothing.
 func (r *EntryReader) NewSums() *Sums {
+	if r.fresh {
+		r.fresh = false
+		return r.sums
+	}
 	if r.sums != nil || len(r.whole) < summedLeast {
 		return nil
 	}

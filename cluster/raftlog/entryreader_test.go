@@ -154,3 +154,19 @@ func TestSumsOfAPartOfAnEntry(t *testing.T) {
 	r := l.EntryReader(3, l.SumsOf(partedData(4)[from:to], from))
 	wantPart(t, &r, from, from+1, true) // sums of other bytes verify nothing
 }
+
+func TestEntryReaderKeepsNoLargeRest(t *testing.T) {
+	l := partedLog(t)
+	large := bytes.Repeat(partedData(41), 2*largeEntry/partedBytes)
+	l.Append(cluster.Write{Entries: []*pb.Entry{data(41, 1, string(large))}}, func(bool) {})
+	l.drain()
+	l.Trim(42)
+	r := l.EntryReader(41, nil)
+	wantPart(t, &r, 0, 100, false)
+	if r.NewSums() == nil || r.NewSums() != nil {
+		t.Error("later readers must get the sums, once")
+	}
+	r.ReadWhole()
+	wantPart(t, &r, 100, 200, false)
+	wantPart(t, &r, 200, 300, false)
+}

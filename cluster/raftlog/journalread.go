@@ -114,6 +114,10 @@ func (s *journalShelf) scanOne(generation uint32, index uint64, yield func(*pb.E
 	if err != nil || p == nil {
 		return err
 	}
+	if p.at.Length > largeEntry {
+		s.large <- struct{}{}
+		defer func() { <-s.large }()
+	}
 	e, err := s.read(generation, index, *p)
 	if err == nil && e == nil {
 		e, err = s.readAgain(generation, index, *p)

@@ -45,7 +45,8 @@ type journalShelf struct {
 	syncs   bool // mode sync
 	segment int64
 	thrift  thrift
-	writes  sync.Pool // of *journalWrite
+	writes  sync.Pool     // of *journalWrite
+	large   chan struct{} // has an element for each large entry that scanOne reads; see largeReads
 
 	orphaned map[uint32]bool // generations that the opening has found in the journal, and not in Pebble
 
@@ -106,6 +107,7 @@ type hardPlace struct {
 // openJournal opens the journal beside s, whose data is in dir.
 func openJournal(s *pebbleShelf, dir string, nonce uint32, segment int64, written uint64) (*journalShelf, error) {
 	js := &journalShelf{pebbleShelf: s, syncs: s.disk.opts.Mode == Sync, segment: segment, thrift: usual, tried: map[uint64]bool{}, stuck: map[uint64]int64{}, lost: map[uint64]int64{}}
+	js.large = make(chan struct{}, largeReads)
 	if s.disk.opts.eager {
 		js.thrift = eager
 	}
