@@ -69,7 +69,7 @@ func (ch *channel) ask(m *wire.Method) (*wire.Method, error) {
 	return ch.next()
 }
 
-var errNoAnswer = errors.New("no answer has come in time; the store may be full or read-only, or its cluster may have no leader")
+var errNoAnswer = errors.New("no answer has come in time; the store may be full or read-only, its cluster may have no leader, or large messages may wait for memory")
 
 // frame returns the payload of the next frame of a type. It skips the others.
 func (ch *channel) frame(kind byte) ([]byte, error) {

@@ -3,6 +3,7 @@ package amqpapi
 import (
 	"cmp"
 	"encoding/base64"
+	"errors"
 	"math"
 	"strings"
 	"time"
@@ -112,6 +113,9 @@ func getMessages(c *call) (any, error) {
 // get takes a message of the queue in the path. The row is nil if there is none.
 func (ch *channel) get(most uint64, asText bool) (tag uint64, row object, _ error) {
 	got, err := ch.ask(&wire.Method{ID: wire.BasicGet, Queue: ch.c.names["queue"]})
+	if errors.Is(err, errNoAnswer) {
+		return 0, nil, unavailable(ch.c.vhost.Name, err) // nothing is settled, so the queue keeps the message
+	}
 	if err != nil {
 		return 0, nil, ch.outcome(err)
 	}
