@@ -74,6 +74,7 @@ func (f *Feed) Load(ctx context.Context, load func(Grant) error) error {
 }
 
 // Answer is Deliver for the only answer of a call, which load builds. A large answer keeps its room until it has left.
+// The meter does not see it leave for a gateway or a relay, so there the room ends with ctx, when gRPC has encoded the answer.
 func (f *Feed) Answer(ctx context.Context, bytes int64, load func(Grant) error) error {
 	call := Of(ctx)
 	var last Grant
@@ -81,9 +82,13 @@ func (f *Feed) Answer(ctx context.Context, bytes int64, load func(Grant) error) 
 		last = g
 		return load(g)
 	})
-	if err != nil || call == nil {
+	if err != nil {
 		f.release()
 		return err
+	}
+	if call == nil {
+		context.AfterFunc(ctx, f.release)
+		return nil
 	}
 	f.r.Expect(false)
 	f.allowTime(last)
@@ -91,9 +96,9 @@ func (f *Feed) Answer(ctx context.Context, bytes int64, load func(Grant) error) 
 	return nil
 }
 
-// Hold waits until so many bytes have room, or ctx ends. They keep it until release is called, or ctx ends.
+// Hold waits until a request of so many bytes has room, or ctx ends. It keeps the room until release is called, or ctx ends.
 func (f *Feed) Hold(ctx context.Context, bytes int64) (release func(), err error) {
-	err = f.reserve(ctx, &Consumer{Every: patience, Heartbeat: func() error { return nil }}, bytes)
+	err = f.awaitArrival(ctx, bytes)
 	if err != nil {
 		f.release()
 		return nil, err
@@ -104,6 +109,20 @@ func (f *Feed) Hold(ctx context.Context, bytes int64) (release func(), err error
 			f.release()
 		}
 	}, nil
+}
+
+// awaitArrival refuses a request that would wait behind too many others. gRPC has read a window of each, which nothing else counts.
+func (f *Feed) awaitArrival(ctx context.Context, bytes int64) error {
+	c := &Consumer{Every: patience, Heartbeat: func() error { return nil }}
+	if f.r.Fits(f.prepare(c, bytes)) {
+		return nil
+	}
+	waiting := &f.r.line.meter.arriving
+	defer waiting.Add(-1)
+	if waiting.Add(1) > mostArriving {
+		return errNoMemory
+	}
+	return f.reserve(ctx, c, bytes)
 }
 
 // allowTime lets a consumer stall only after the time that the slowest reader may take, because a feed sees no progress.

@@ -62,6 +62,8 @@ const (
 	bodyGrowth = 4
 	// mostHalted bounds the bodies whose rest waits for memory. Their connections may have read ahead.
 	mostHalted = 256
+	// mostArriving does that for the large requests from relays. Each may have a window of 4 MiB.
+	mostArriving = 24
 	// mostSearched bounds the requests among which a full room seeks one to end.
 	mostSearched = 256
 

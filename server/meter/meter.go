@@ -38,6 +38,7 @@ type Meter struct {
 	strangers strangers
 	rooms     rooms
 	halted    atomic.Int32  // bodies whose rest waits for memory
+	arriving  atomic.Int32  // large requests from relays that wait for memory
 	turns     atomic.Uint64 // large deliveries so far
 	epoch     time.Time     // of clock
 

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -147,6 +148,47 @@ func TestAnAnswerKeepsItsRoomUntilItHasLeft(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnAnswerToAGatewayKeepsItsRoomUntilTheCallEnds(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		ctx, end := context.WithCancel(t.Context())
+		err := g.Feed(Delivers, Party{"ada", "a"}).Answer(ctx, 8<<20, func(Grant) error { return nil })
+		before, _ := g.Bytes(Delivers)
+		end()
+		synctest.Wait()
+		if after, _ := g.Bytes(Delivers); err != nil || before < 16<<20 || after != 0 {
+			t.Errorf("the answer had %d bytes, and then %d: %v", before, after, err)
+		}
+	})
+}
+
+func TestOnlyFewRelayedRequestsWait(t *testing.T) {
+	withGateway(t, func(t *testing.T, g *gateway) {
+		ctx, cancel := context.WithCancel(t.Context())
+		var calls sync.WaitGroup
+		defer calls.Wait()
+		defer cancel()
+		var admitted, refused atomic.Int32
+		for range 100 {
+			calls.Go(func() {
+				_, err := g.Feed(Arrives, Party{User: "ada"}).Hold(ctx, 4<<20)
+				if err == nil {
+					admitted.Add(1)
+				}
+				if errors.Is(err, errNoMemory) {
+					refused.Add(1)
+				}
+			})
+			synctest.Wait()
+		}
+		if waiting := 100 - admitted.Load() - refused.Load(); waiting != mostArriving {
+			t.Errorf("%d requests wait, and %d were refused", waiting, refused.Load())
+		}
+		if _, err := g.Feed(Arrives, Party{User: "bob"}).Hold(ctx, 2<<20); err != nil {
+			t.Errorf("another user: %v", err)
+		}
+	})
 }
 
 // Twenty consumers each take a second for one message after another, so the line of deliveries is always long.

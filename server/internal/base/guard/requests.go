@@ -144,10 +144,10 @@ func (r *requests) reserve(bytes int64) (err error) {
 	if _, relayed := relayedBy(r.ctx); relayed {
 		r.unhold, err = r.from.guard.Meter.Feed(meter.Arrives, meter.Party{User: r.from.principal().Name}).Hold(r.ctx, bytes)
 	}
-	if err != nil {
+	if err != nil && r.ctx.Err() != nil {
 		return status.FromContextError(r.ctx.Err()).Err()
 	}
-	return nil
+	return err
 }
 
 // giveUp ends the call, and with it a read that waits.

@@ -241,19 +241,31 @@ func (adm *Admin) DeadLetters(ctx context.Context, m *perdurepb.DeadLettersReque
 	if n := int(m.GetLimit()); n > 0 {
 		most = min(most, n)
 	}
-	err = adm.Guard.Answer(ctx, b.target.Store.Name, func(room meter.Grant) error { return b.page(ctx, room, most) })
+	r := &perdurepb.DeadLettersResponse{UntilId: uint64(b.until), Cluster: b.target.Cluster.Name}
+	err = adm.Guard.Answer(ctx, b.target.Store.Name, func(room meter.Grant) error {
+		err := b.page(ctx, room, most)
+		if err == nil {
+			r.Letters, err = b.protos(m.GetContent())
+		}
+		return err
+	})
 	if err != nil {
 		return nil, b.target.Fault(err)
 	}
-	r := &perdurepb.DeadLettersResponse{NextId: uint64(b.next), UntilId: uint64(b.until), Cluster: b.target.Cluster.Name}
-	for i := range b.letters {
-		p, err := b.letters[i].proto(m.GetContent())
-		if err != nil {
-			return nil, fault.Of(err)
-		}
-		r.Letters = append(r.Letters, p)
-	}
+	r.NextId = uint64(b.next)
 	return r, nil
+}
+
+// protos returns the letters of the page as a client gets them.
+func (b *letterBox) protos(content bool) (list []*perdurepb.DeadLetter, err error) {
+	for _, x := range b.letters {
+		p, err := x.proto(content)
+		if err != nil {
+			return nil, err
+		}
+		list = append(list, p)
+	}
+	return list, nil
 }
 
 func (x *letter) proto(content bool) (*perdurepb.DeadLetter, error) {
