@@ -79,6 +79,8 @@ var bodyCalls = []bodyCall{
 		_, err := c.Publish(r.ctx, "sink", &message.Message{Body: r.body})
 		return r.body, err
 	})},
+	{name: "rpc Publish, within the window of a relay", do: inGo(publishPart), atOne: true},
+	{name: "rpc Subscribe, to a part of a log entry", before: (*bodiesRun).newsInOneEntry, do: inGo(subscribeToPart)},
 	{name: "rpc Inbox", before: (*bodiesRun).replyInGo, do: inGo(askInGo)},
 	{name: "rpc Reply", do: inGo(answerInGo)},
 
@@ -139,6 +141,18 @@ func (r *bodiesRun) store() {
 func (r *bodiesRun) news() {
 	_, err := r.client.Admin().PurgeStore(r.ctx, "news", 0)
 	r.check(errors.Join(err, publishInGo(r.cappedFleet, r.body)))
+}
+
+// newsInOneEntry leaves a small message for each caller's durable. A transaction has put it into one log entry with the large body.
+func (r *bodiesRun) newsInOneEntry() {
+	_, err := r.client.Admin().PurgeStore(r.ctx, "news", 0)
+	r.check(err)
+	_, err = r.client.Tx().Publish("sink", &message.Message{Body: r.body}).Publish("news", &message.Message{Body: r.body[:smallPart]}).Commit(r.ctx)
+	r.check(err)
+	for range 8 { // the entry leaves the cache of the log
+		_, err = r.client.Publish(r.ctx, "sink", &message.Message{Body: r.body})
+		r.check(err)
+	}
 }
 
 // fanOut adds one message to each caller's queue.
@@ -224,6 +238,23 @@ func subscribeToNews(r *bodiesRun, c *perdure.Client, caller int) ([]byte, error
 		return nil, err
 	}
 	return bytes.Clone(d.Body()), d.AckSync(r.ctx)
+}
+
+// smallPart is the size of a message that needs no reservation.
+const smallPart = 1000
+
+func subscribeToPart(r *bodiesRun, c *perdure.Client, caller int) ([]byte, error) {
+	got, err := subscribeToNews(r, c, caller)
+	if len(got) != smallPart {
+		return got, err
+	}
+	return r.body, err
+}
+
+// publishPart publishes a message that a relay can pass on before the leader reads any of it.
+func publishPart(r *bodiesRun, c *perdure.Client, _ int) ([]byte, error) {
+	_, err := c.Publish(r.ctx, "sink", &message.Message{Body: r.body[:3_900_000]})
+	return r.body, err
 }
 
 func takeOne(ctx context.Context, c *perdure.Client, endpoint, durable string) (perdure.Taken, error) {
@@ -319,7 +350,7 @@ func (r *bodiesRun) request(base, call, body string, caller int) (*http.Response
 	return http.DefaultClient.Do(request)
 }
 
-var clearRefusal = regexp.MustCompile(`OVERLOADED|try again|no answer has come in time|has more than|too large`)
+var clearRefusal = regexp.MustCompile(`OVERLOADED|try again|has more than|too large`)
 
 // answer returns the text of a successful answer.
 func (r *bodiesRun) answer(base, call, body string, caller int) ([]byte, error) {
