@@ -18,6 +18,7 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
+	"github.com/perdure/perdure/server/meter"
 )
 
 // relayed sends calls to one server that another one relays.
@@ -165,4 +166,24 @@ func testRelayedSlowReader(t *testing.T) {
 	if got := s.receive(messages); len(got) != messages {
 		t.Errorf("received %d messages", len(got))
 	}
+}
+
+// A publisher that missed its confirmations would send its messages again, and so keep the memory short.
+func TestRelayConfirmsWhileMemoryIsShort(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := threeReaching(t)
+		lead := leader(t, nodes)
+		n := nodes[(slices.Index(nodes, lead)+1)%len(nodes)]
+		var other meter.Request
+		line := n.meter.Open(nil)
+		defer line.Close()
+		line.Begin(&other, 0, nil)
+		defer other.Close()
+		if err := other.Enter(n.ctx(), meter.Delivers, meter.Party{User: "other"}, nil); err != nil {
+			t.Fatal(err)
+		}
+		other.Count(meter.Limit + 1<<20)
+		n.through(lead).mustPublisher("flights").stored(1, 1, bodies("a"))
+	})
 }

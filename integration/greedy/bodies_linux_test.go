@@ -51,7 +51,6 @@ var withoutBodies = map[string][]string{
 	},
 	"they move a file in chunks, which do not grow with a message":     {"rpc SaveCluster", "rpc LoadCluster", "rpc ReadState"},
 	"an operator's command makes them one at a time, in bounded parts": {"rpc SiteLost", "rpc RecoverMessages", "rpc MoveMessages"},
-	"it is Subscribe under another name":                               {"rpc SubscribeInTurn"},
 }
 
 // TestBodiesUnderMemoryCap makes each call that returns or accepts a body, with many callers at once. Their copies of the message are larger than

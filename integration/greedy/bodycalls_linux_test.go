@@ -71,6 +71,7 @@ var bodyCalls = []bodyCall{
 		return first(c.Browse(r.ctx, "news"), perdure.Stored.Body)
 	})},
 	{name: "rpc Subscribe", before: (*bodiesRun).news, do: inGo(subscribeToNews)},
+	{name: "rpc SubscribeInTurn", before: (*bodiesRun).standBy, do: inGo(subscribeInTurn), atOne: true},
 	{name: "rpc Take", before: (*bodiesRun).news, do: inGo(takeNews)},
 	{name: "rpc DeadLetters", do: inGo(func(r *bodiesRun, c *perdure.Client, _ int) ([]byte, error) {
 		return first(c.Admin().DeadLetters(r.ctx, "letters", perdure.Letters{Content: true}), func(l perdure.DeadLetter) []byte { return l.Message.Body })
@@ -229,7 +230,27 @@ func getSeat(ctx context.Context, m *perdure.Map) ([]byte, error) {
 }
 
 func subscribeToNews(r *bodiesRun, c *perdure.Client, caller int) ([]byte, error) {
-	s, err := c.Subscribe(r.ctx, "news", perdure.Durable(fmt.Sprint("d", caller)))
+	return r.receiveNews(c, perdure.Durable(fmt.Sprint("d", caller)))
+}
+
+func subscribeInTurn(r *bodiesRun, c *perdure.Client, caller int) ([]byte, error) {
+	return r.receiveNews(c, perdure.Durable(fmt.Sprint("s", caller)), perdure.Standby())
+}
+
+// standBy is news for a standard durable of each caller, which lasts until the end of the step.
+func (r *bodiesRun) standBy() {
+	for i := range r.callers {
+		name := fmt.Sprint("s", i)
+		s, err := r.client.Subscribe(r.ctx, "news", perdure.Durable(name))
+		r.check(err)
+		r.check(s.Close(r.ctx))
+		r.atEnd(func() { r.check(r.client.Admin().DeleteDurable(r.ctx, "news", name)) })
+	}
+	r.news()
+}
+
+func (r *bodiesRun) receiveNews(c *perdure.Client, options ...perdure.SubscribeOption) ([]byte, error) {
+	s, err := c.Subscribe(r.ctx, "news", options...)
 	if err != nil {
 		return nil, err
 	}

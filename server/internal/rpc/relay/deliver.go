@@ -26,16 +26,25 @@ type ownFrames struct {
 	waits     func(waits bool) any // to the leader, which stops the clock of the stream meanwhile; nil if the stream only reads
 }
 
+var ofSubscription = ownFrames{
+	&perdurepb.SubscribeResponse{Heartbeat: true}, func(waits bool) any { return &perdurepb.SubscribeRequest{RelayWaits: &waits} },
+}
+
 // consumers has each method whose deliveries the leader announces.
 var consumers = map[string]ownFrames{
-	perdurepb.Messages_Subscribe_FullMethodName: {
-		&perdurepb.SubscribeResponse{Heartbeat: true}, func(waits bool) any { return &perdurepb.SubscribeRequest{RelayWaits: &waits} },
-	},
+	perdurepb.Messages_Subscribe_FullMethodName:       ofSubscription,
+	perdurepb.Messages_SubscribeInTurn_FullMethodName: ofSubscription,
 	perdurepb.Messages_Take_FullMethodName: {
 		&perdurepb.TakeResponse{}, func(waits bool) any { return &perdurepb.TakeRequest{RelayWaits: &waits} },
 	},
 	perdurepb.Messages_Browse_FullMethodName:    {heartbeat: &perdurepb.BrowseResponse{}},
 	perdurepb.Messages_WatchKeys_FullMethodName: {},
+}
+
+// onlyConfirms reports whether the answers of a method have no messages. They must not wait for memory: a client that misses them
+// sends its messages again, and so keeps the memory short.
+func onlyConfirms(method string) bool {
+	return method == perdurepb.Messages_Publish_FullMethodName || method == perdurepb.Messages_Reply_FullMethodName
 }
 
 // reads has each method whose only answer has stored messages. The function returns an empty request.
@@ -65,7 +74,7 @@ func (r *Relay) read(onward context.Context, c *grpc.ClientConn, method string, 
 	return err
 }
 
-// deliver is back for a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
+// deliver copies what the server sends to a consumer. It takes room for each large delivery before it reads that, as a leader does before it loads one.
 func (r *Relay) deliver(ctx context.Context, from *upstream, to grpc.ServerStream, own ownFrames, cancel context.CancelCauseFunc) error {
 	c := &meter.Consumer{Every: waitingHeartbeat, Flush: func() error { return guard.FlushKeys(ctx, to) }}
 	if own.heartbeat != nil {

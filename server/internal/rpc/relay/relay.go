@@ -271,8 +271,10 @@ func (r *Relay) Carry(_ any, stream grpc.ServerStream) error {
 	}
 	defer release()
 	// The other server does not know whether the client reads, and would load messages for it.
-	if err := meter.Of(ctx).RoomFor(ctx, &meter.Consumer{}); err != nil {
-		return err
+	if !onlyConfirms(method) {
+		if err := meter.Of(ctx).RoomFor(ctx, &meter.Consumer{}); err != nil {
+			return err
+		}
 	}
 	onward, end := r.onward(ctx, c, method)
 	defer end()
@@ -298,7 +300,11 @@ func (r *Relay) copyBoth(ctx, onward context.Context, c *grpc.ClientConn, method
 	if frames, delivers := consumers[method]; delivers {
 		return r.deliver(ctx, up, stream, frames, cancel)
 	}
-	return back(there, stream)
+	waiting := &meter.Consumer{}
+	if onlyConfirms(method) {
+		waiting = nil
+	}
+	return statusOf(copyFrames(there, stream, new(streaming.Frame), waiting))
 }
 
 // forward copies what the client sends. A frame is read only when the last one has left, so
@@ -332,11 +338,6 @@ func forward(from grpc.ServerStream, to grpc.ClientStream, cancel context.Cancel
 	}
 }
 
-// back copies what the server sends, and returns the status with which it ends.
-func back(from grpc.ClientStream, to grpc.ServerStream) error {
-	return statusOf(copyFrames(from, to, new(streaming.Frame), &meter.Consumer{}))
-}
-
 func statusOf(err error) error {
 	if errors.Is(err, io.EOF) {
 		return nil
@@ -344,7 +345,7 @@ func statusOf(err error) error {
 	return err
 }
 
-// copyFrames copies what the server sends, until f has an announcement or the stream ends. waiting is nil if the frames have their room.
+// copyFrames copies what the server sends, until f has an announcement or the stream ends. waiting is nil if the frames need no further room.
 func copyFrames(from grpc.ClientStream, to grpc.ServerStream, f *streaming.Frame, waiting *meter.Consumer) (err error) {
 	held := meter.Of(to.Context())
 	for {
