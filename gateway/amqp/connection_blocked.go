@@ -20,6 +20,6 @@ func (c *connection) whyBlocked() string {
 	if last := c.endpoint.Load(); last != nil {
 		why = cmp.Or(c.gateway.server.MemoryRefusal(*last), why)
 	}
-	why = cmp.Or(why, "the store is full or read-only, or its cluster is suspended or has no leader")
+	why = cmp.Or(why, "the store is full or read-only, its cluster is suspended or has no leader, or other large messages hold the memory")
 	return strings.ToValidUTF8(why[:min(len(why), wire.MaxShort)], "")
 }

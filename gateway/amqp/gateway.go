@@ -32,6 +32,8 @@ type gateway struct {
 	subscriptions subscriptionLimit
 	counts        counts
 
+	mostCommitted int // bytes of one transaction
+
 	unroutables unroutables
 	refusals    refusalLimit
 
@@ -74,6 +76,7 @@ func Open(host *inproc.Host) inproc.ConnGateway {
 	_, forBodies := host.Meter().Bytes(meter.Works)
 	g.copyQuota.most, g.copyQuota.report = forBodies/2, host.Meter().CountAside
 	g.subscriptions.short = host.ShortOfMemory
+	g.mostCommitted = min(vhost.MaxTogether, host.MemoryFits(memoryPerCommitted, vhost.MaxTogether))
 	host.OnQuestion(amqpview.Gateway, g.answerQuery)
 	host.OnScrape(g.collect)
 	host.OnBacklogs(g.collectQueues)

@@ -83,6 +83,17 @@ func TestTransactionBeyondByteLimit(t *testing.T) {
 	})
 }
 
+func TestTransactionFollowsTheMemoryLimit(t *testing.T) {
+	onOne(t, func(t *testing.T, n *node) {
+		n.gateway.mostCommitted = 1 << 20
+		ch := n.channel()
+		ch.queue("work")
+		ch.call(method{ID: wire.TxSelect})
+		ch.publish("", "work", slices.Repeat([]string{strings.Repeat("x", 100<<10)}, 11)...)
+		ch.refused(method{ID: wire.TxCommit}, wire.PreconditionFailed, "more than 1 MiB")
+	})
+}
+
 func TestTransactionCountsItsQueues(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		ch := startShop(t, "").channel()

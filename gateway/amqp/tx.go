@@ -13,6 +13,10 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
+// memoryPerCommitted is the memory that a server must have for each byte of a transaction. A commit makes several copies,
+// which would otherwise make the server short of memory. The transaction would then wait for its own memory.
+const memoryPerCommitted = 16
+
 func (ch *channel) rollback(*wire.Method) (*wire.Method, error) {
 	ch.mu.Lock()
 	defer ch.mu.Unlock()
@@ -149,14 +153,14 @@ func (ch *channel) transactOnce(publishes []*publish, acks []settlement) error {
 	if err != nil {
 		return err
 	}
-	size, sizes := 0, map[string]int64{}
+	size, sizes, most := 0, map[string]int64{}, ch.conn.gateway.mostCommitted
 	for _, p := range publishes {
 		if p.delayed() > 0 {
 			tx.MustBeWanted() // see errNotDelayed
 		}
 		for _, c := range p.copies {
-			if size += c.Size(); size > vhost.MaxTogether { // before the copies take memory
-				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB", vhost.MaxTogether>>20)
+			if size += c.Size(); size > most { // before the copies take memory
+				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB; commit more often", most>>20)
 			}
 			sizes[p.endpoint] += int64(c.Size())
 			if p.storeLimit > 0 && sizes[p.endpoint] > p.storeLimit { // it would wait for ever

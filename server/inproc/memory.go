@@ -7,3 +7,8 @@ func (h *Host) ShortOfMemory() (short bool, limit uint64) {
 	g := &h.process.Memory
 	return g.Shortage().Reached(memory.Short), g.Limit.Bytes
 }
+
+// MemoryFits returns how many things the memory limit has room for, if each needs so many bytes. Without a limit, it returns otherwise.
+func (h *Host) MemoryFits(each uint64, otherwise int) int {
+	return h.process.Memory.Limit.Count(each, otherwise)
+}

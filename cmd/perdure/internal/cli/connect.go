@@ -209,7 +209,7 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 		return nil, err
 	}
 	if address := c.listening(ctx); address != "" {
-		return nil, fmt.Errorf("%w%s; %s accepts connections, but does not answer clients: the process hangs, or the port has another purpose; "+
+		return nil, fmt.Errorf("%w%s; %s accepts connections, but does not answer clients: the process hangs, it has too many connections, or the port has another purpose; "+
 			"perdure dev ls lists the addresses for clients", err, c.Origin(), address)
 	}
 	if c.Context() != "" {
