@@ -108,12 +108,10 @@ func (msg *Messaging) Reply(stream perdurepb.Messages_ReplyServer) error {
 		// The copy has no unknown fields, which the limits would not count.
 		reply := &perdurepb.Reply{Request: m.GetReply().GetRequest(), Batch: m.GetReply().GetBatch()}
 		early := time.Since(p.liveness.Began) < p.reconnectTime() // the leadership is at least as old as the stream
-		return p.liveness.Hold(func() error {
-			if o := msg.inboxes.route(ctx, key, reply, routed{replier: out, ticket: m.GetTicket()}, early); o != nil {
-				out.Put(o)
-			}
-			return nil
-		})
+		if o := msg.inboxes.route(key, reply, routed{replier: out, ticket: m.GetTicket()}, early); o != nil {
+			out.Put(o)
+		}
+		return nil
 	}
 	err = serveReplies(p, out, take, func(outcomes []*perdurepb.ReplyOutcome) error {
 		defer owed.Release(len(outcomes))

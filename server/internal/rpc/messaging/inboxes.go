@@ -1,7 +1,6 @@
 package messaging
 
 import (
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,8 +22,6 @@ const (
 	leastInboxBytes = 4 * inboxBytes
 	// replyCost is about what a reply takes in memory beside its message.
 	replyCost = 256
-	// replyPatience is how long a large reply waits for room while no requester confirms another one.
-	replyPatience = time.Second
 	// mostAbsent bounds the ended inboxes that a server remembers. It forgets the oldest first, and
 	// their repliers may then give up early.
 	mostAbsent = 8192
@@ -65,7 +62,6 @@ type inboxes struct {
 		bytes  int
 		absent map[inboxKey]time.Time // until when the requester may return
 		ended  []inboxKey             // the keys of absent, the oldest first
-		freed  chan struct{}          // closed when a large reply leaves; nil unless another one waits for that
 	}
 }
 
@@ -112,10 +108,6 @@ func (x *inboxes) take(in *inbox, n int) []routed {
 	for _, r := range taken {
 		in.bytes -= r.bytes
 		x.mu.bytes -= r.bytes
-		if x.mu.freed != nil && meter.Large(int64(r.bytes)) {
-			close(x.mu.freed)
-			x.mu.freed = nil
-		}
 	}
 	return taken
 }
@@ -145,56 +137,22 @@ func (x *inboxes) fits(bytes int) bool {
 
 // route passes a reply to an inbox and returns nil, or returns the outcome if it cannot. early says
 // that the requester may not have found this leader yet.
-//
-// A large reply waits for the server's room while other replies leave. Otherwise 200 repliers would send their 15 MB
-// again and again, and these copies would slow down the few replies that have room.
-func (x *inboxes) route(ctx context.Context, key inboxKey, reply *perdurepb.Reply, r routed, early bool) *perdurepb.ReplyOutcome {
+func (x *inboxes) route(key inboxKey, reply *perdurepb.Reply, r routed, early bool) *perdurepb.ReplyOutcome {
 	r.bytes = len(reply.GetBatch()) + replyCost
-	for {
-		outcome, freed := x.offer(key, reply, r, early)
-		if freed == nil {
-			return outcome
-		}
-		select {
-		case <-freed:
-		case <-time.After(replyPatience):
-			return outcome
-		case <-ctx.Done():
-			return outcome
-		}
-	}
-}
-
-// offer is one attempt of route. freed is nil unless the reply is large, and lacks only the server's room.
-func (x *inboxes) offer(key inboxKey, reply *perdurepb.Reply, r routed, early bool) (outcome *perdurepb.ReplyOutcome, freed <-chan struct{}) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	in := x.mu.open[key]
 	if in == nil {
 		until, known := x.mu.absent[key]
 		closed := known && until.IsZero()
-		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: !closed && (early || time.Now().Before(until))}, nil
+		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: !closed && (early || time.Now().Before(until))}
 	}
-	if len(in.unconfirmed) == inboxReplies || in.bytes > 0 && in.bytes+r.bytes > inboxBytes {
-		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: true}, nil
-	}
-	if !x.fits(r.bytes) {
-		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: true}, x.whenFreed(r.bytes)
+	if len(in.unconfirmed) == inboxReplies || in.bytes > 0 && in.bytes+r.bytes > inboxBytes || !x.fits(r.bytes) {
+		return &perdurepb.ReplyOutcome{Ticket: r.ticket, Again: true}
 	}
 	in.unconfirmed = append(in.unconfirmed, r)
 	in.bytes += r.bytes
 	x.mu.bytes += r.bytes
 	in.out.Put(reply) // under the lock, to keep the order of unconfirmed; an outbox takes no other lock
-	return nil, nil
-}
-
-// whenFreed returns the channel on which a reply waits for room, or nil if it is cheap to send again. The lock is held.
-func (x *inboxes) whenFreed(bytes int) <-chan struct{} {
-	if !meter.Large(int64(bytes)) {
-		return nil
-	}
-	if x.mu.freed == nil {
-		x.mu.freed = make(chan struct{})
-	}
-	return x.mu.freed
+	return nil
 }

@@ -2,7 +2,6 @@ package messaging
 
 import (
 	"testing"
-	"testing/synctest"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -21,12 +20,12 @@ func TestInboxAbsent(t *testing.T) {
 	} {
 		var x inboxes
 		in := new(inbox)
-		if o := x.route(t.Context(), in.key, nil, routed{}, tt.early); o.GetAgain() != tt.early {
+		if o := x.route(in.key, nil, routed{}, tt.early); o.GetAgain() != tt.early {
 			t.Errorf("never opened, early %v: %v", tt.early, o)
 		}
 		x.add(in)
 		x.remove(in, tt.until)
-		if o := x.route(t.Context(), in.key, nil, routed{}, tt.early); o.GetAgain() != tt.again {
+		if o := x.route(in.key, nil, routed{}, tt.early); o.GetAgain() != tt.again {
 			t.Errorf("%s: %v", name, o)
 		}
 	}
@@ -44,7 +43,7 @@ func TestInboxLimits(t *testing.T) {
 		x.add(in)
 		all, total = append(all, in), total+tt.fit
 		for j := range tt.fit + 1 {
-			if o := x.route(t.Context(), in.key, &perdurepb.Reply{Batch: memory[:tt.size]}, routed{replier: replier}, false); o.GetAgain() != (j == tt.fit) {
+			if o := x.route(in.key, &perdurepb.Reply{Batch: memory[:tt.size]}, routed{replier: replier}, false); o.GetAgain() != (j == tt.fit) {
 				t.Fatalf("inbox %d, reply %d: %v", i, j, o)
 			}
 		}
@@ -74,27 +73,4 @@ func TestInboxesShrinkWithTheMemory(t *testing.T) {
 	if x.fits(1<<20) || !x.fits(1000) {
 		t.Error("beside large replies, only small ones must fit")
 	}
-}
-
-func TestLargeReplyWaitsWhileOthersLeave(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		x := inboxes{divisor: 16}
-		large := &perdurepb.Reply{Batch: make([]byte, leastInboxBytes/2)} // only one has room
-		from := routed{replier: streaming.NewOutbox[*perdurepb.ReplyOutcome]()}
-		var all [3]inbox
-		for i := range all {
-			all[i].key, all[i].out = inboxKey{store: uint64(i)}, streaming.NewOutbox[*perdurepb.Reply]()
-			x.add(&all[i])
-		}
-		if o := x.route(t.Context(), all[0].key, large, from, false); o != nil {
-			t.Fatalf("the first reply: %v", o)
-		}
-		time.AfterFunc(replyPatience/2, func() { x.remove(&all[0], time.Time{}) })
-		if o := x.route(t.Context(), all[1].key, large, from, false); o != nil {
-			t.Errorf("the second reply has not got the room of the first: %v", o)
-		}
-		if o := x.route(t.Context(), all[2].key, large, from, false); !o.GetAgain() {
-			t.Errorf("a reply beside a silent requester: %v", o)
-		}
-	})
 }
