@@ -159,7 +159,8 @@ func (ch *channel) transactOnce(publishes []*publish, acks []settlement) error {
 			tx.MustBeWanted() // see errNotDelayed
 		}
 		for _, c := range p.copies {
-			if size += c.Size(); size > most { // before the copies take memory
+			size += c.Size()
+			if size > most { // before the copies take memory
 				return wire.Errorf(wire.PreconditionFailed, "the transaction has no effect: its messages take more than %d MiB; commit more often", most>>20)
 			}
 			sizes[p.endpoint] += int64(c.Size())

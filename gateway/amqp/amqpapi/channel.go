@@ -69,7 +69,8 @@ func (ch *channel) ask(m *wire.Method) (*wire.Method, error) {
 	return ch.next()
 }
 
-var errNoAnswer = errors.New("no answer has come in time; the store may be full or read-only, its cluster may have no leader, or large messages may wait for memory")
+var errNoAnswer = errors.New("no answer has come in time; the store may be full or read-only, its cluster may have no leader, " +
+	"or large messages may wait for memory")
 
 // frame returns the payload of the next frame of a type. It skips the others.
 func (ch *channel) frame(kind byte) ([]byte, error) {

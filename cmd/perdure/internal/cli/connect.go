@@ -209,8 +209,8 @@ func (c *Connection) Open(ctx context.Context, name string) (*client.Client, err
 		return nil, err
 	}
 	if address := c.listening(ctx); address != "" {
-		return nil, fmt.Errorf("%w%s; %s accepts connections, but does not answer clients: the process hangs, it has too many connections, or the port has another purpose; "+
-			"perdure dev ls lists the addresses for clients", err, c.Origin(), address)
+		return nil, fmt.Errorf("%w%s; %s accepts connections, but does not answer clients: the process hangs, it has too many connections, "+
+			"or the port has another purpose; perdure dev ls lists the addresses for clients", err, c.Origin(), address)
 	}
 	if c.Context() != "" {
 		return nil, fmt.Errorf("%w%s; are its servers running? perdure context ls lists the contexts", err, c.Origin())
