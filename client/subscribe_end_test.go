@@ -281,9 +281,10 @@ func TestOldLeaderIsRefused(t *testing.T) {
 		defer closeAll(t, c)
 		w.lead("s2") // term 2
 		s := subscribe(t, c)
-		w.durable.add("0")
 		w.with(func() { w.leader, w.term = "s1", 1 })
 		w.kill("s2")
+		synctest.Wait() // s2 must not deliver the message
+		w.durable.add("0")
 		time.AfterFunc(4*time.Second, func() { w.with(func() { w.leader, w.term = "s3", 3 }) })
 		began := time.Now()
 		receive(t, s)
