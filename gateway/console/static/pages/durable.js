@@ -105,7 +105,8 @@ const letterReasons = ({rules = {}}) => ['failed', rules.dead_letter_expired && 
 
 function lettersTile(d) {
   const count = letterReasons(d).reduce((sum, reason) => sum + (d.dropped?.[reason] ?? 0), 0);
-  const where = d.rules?.dead_letter ? ['sent to ', h('a', {href: lettersOf(d)}, d.rules.dead_letter)] : d.rules ? 'no store keeps them' : 'so far';
+  const unnamed = d.rules?.discard_failed ? 'no store keeps them' : 'failed so far'; // the rules do not name the built-in store
+  const where = d.rules?.dead_letter ? ['sent to ', h('a', {href: lettersOf(d)}, d.rules.dead_letter)] : unnamed;
   return ['Dead letters', format.number(count), where];
 }
 
