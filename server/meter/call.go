@@ -119,6 +119,9 @@ func (c *Call) Received(n int) {
 	defer c.conn.mu.Unlock()
 	c.handled, c.awaited = n+messagePrefix, false
 	c.open()
+	if n > stride {
+		c.conn.pass = 0 // it was for one message, and the next one waits for its turn
+	}
 }
 
 // Release says that the only request of the call is so small that it is part of what a call costs.

@@ -73,3 +73,33 @@ func TestLargeMessagesDoNotPileUp(t *testing.T) {
 		}
 	})
 }
+
+// A client that sends one large message after the other has its turn for one of them.
+func TestATurnEndsWithItsMessage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, size = 4 << 20, 6 << 20
+		m := New(limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		c, _ := newConn(t, m)
+		call := c.handle(1)
+		send := func() {
+			for range 6 {
+				c.data(1, size/6)
+			}
+		}
+		call.Await()
+		send()
+		call.Received(size - messagePrefix)
+		sent := make(chan struct{})
+		go func() {
+			defer close(sent)
+			send()
+		}()
+		time.Sleep(time.Minute)
+		if held := m.Held(); held > size {
+			t.Errorf("while the handler has the first message, the server holds %d MiB", held>>20)
+		}
+		call.Await()
+		<-sent
+	})
+}
