@@ -16,6 +16,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -47,6 +48,9 @@ type bodiesRun struct {
 	*cappedFleet
 	body    []byte
 	callers int
+
+	receipts  []perdure.LeaseReceipt // of the requests that the callers answer
+	connected atomic.Int64           // callers that are ready to answer
 
 	mu    sync.Mutex
 	after []func() // at the end of the step
@@ -83,7 +87,7 @@ var bodyCalls = []bodyCall{
 	{name: "rpc Publish, within the window of a relay", do: inGo(publishPart), atOne: true},
 	{name: "rpc Subscribe, to a part of a log entry", before: (*bodiesRun).newsInOneEntry, do: inGo(subscribeToPart)},
 	{name: "rpc Inbox", before: (*bodiesRun).replyInGo, do: inGo(askInGo)},
-	{name: "rpc Reply", do: inGo(answerInGo)},
+	{name: "rpc Reply", before: (*bodiesRun).askAll, do: inGo(answerInGo)},
 
 	{name: "data getKey", do: data("GET /v1/endpoints/cinema/maps/seats/keys/large", "")},
 	{name: "data listKeys", do: data("GET /v1/endpoints/cinema/maps/seats/keys", "")},
@@ -98,7 +102,7 @@ var bodyCalls = []bodyCall{
 	{name: "data transact", do: data("POST /v1/transactions", `{"publish":[{"endpoint":"sink","messages":[{"body":"BODY"}]}]}`)},
 	{name: "data request", before: (*bodiesRun).replyInGo, do: data("POST /v1/endpoints/asks/requests", oneRequest)},
 	{name: "data requestTo", before: (*bodiesRun).replyInGo, do: data("POST /v1/subjects/asks.a/requests", oneRequest)},
-	{name: "data reply", do: replyOverHTTP},
+	{name: "data reply", before: (*bodiesRun).askAll, do: replyOverHTTP},
 
 	{name: "admin browse", before: (*bodiesRun).news, do: admin("GET /endpoints/news/messages?max_body=1048576", "")},
 	{name: "admin listDeadLetters", do: admin("GET /stores/letters/dead-letters?max_body=1048576", "")},
@@ -322,33 +326,43 @@ func askInGo(r *bodiesRun, c *perdure.Client, _ int) ([]byte, error) {
 	return reply.Body, err
 }
 
-// ask makes a request whose reply the test does not need. It has a client of its own, because an inbox takes one large reply at a time.
-func (r *bodiesRun) ask() {
+// askAll makes a request for each caller, and takes them all. The callers then only reply: while they encode their
+// bodies, this process has no time for other calls.
+func (r *bodiesRun) askAll() {
 	ctx, cancel := context.WithCancel(r.ctx)
 	var asks sync.WaitGroup
-	asks.Go(func() {
-		c, err := perdure.Connect(ctx, r.Connect())
-		if err == nil {
-			_, err = c.Request(ctx, "asks", &message.Message{})
-			_ = c.Close(ctx) // the replier has the result
-		}
-		if err != nil && ctx.Err() == nil {
-			r.t.Log(err)
-		}
-	})
 	r.atEnd(func() {
 		cancel()
 		asks.Wait()
 	})
+	r.receipts = nil
+	r.connected.Store(0)
+	for range r.callers {
+		c, err := perdure.Connect(ctx, r.Connect()) // an inbox takes one large reply at a time
+		r.check(err)
+		asks.Go(func() {
+			if _, err := c.Request(ctx, "asks", &message.Message{}); err != nil && ctx.Err() == nil {
+				r.t.Errorf("a requester: %v", err)
+			}
+			_ = c.Close(ctx) // the replier has the result
+		})
+		taken, err := takeOne(r.ctx, r.client, "asks", "work")
+		r.check(err)
+		r.receipts = append(r.receipts, taken.Receipt())
+	}
 }
 
-func answerInGo(r *bodiesRun, c *perdure.Client, _ int) ([]byte, error) {
-	r.ask()
-	taken, err := takeOne(r.ctx, c, "asks", "work")
-	for again := err == nil; again; again = errors.Is(err, perdure.ErrOutcomeUnknown) && r.ctx.Err() == nil { // 200 replies take longer than one may
-		_, err = c.Reply(r.ctx, taken.Receipt(), &message.Message{Body: r.body})
+func answerInGo(r *bodiesRun, c *perdure.Client, caller int) ([]byte, error) {
+	r.connected.Add(1)
+	for r.connected.Load() < int64(r.callers) && r.ctx.Err() == nil {
+		pause(r.ctx, 10*time.Millisecond)
 	}
-	return r.body, err
+	for {
+		_, err := c.Reply(r.ctx, r.receipts[caller], &message.Message{Body: r.body})
+		if !errors.Is(err, perdure.ErrTimeout) || r.ctx.Err() != nil { // 200 replies take longer than one may
+			return r.body, err
+		}
+	}
 }
 
 // request sends a call such as "GET /path". It puts the number of the caller and the large body in the place of CALLER and BODY.
@@ -438,19 +452,9 @@ func watchOverHTTP(r *bodiesRun, at *harness.Node, caller int) error {
 	}
 }
 
-var receiptMember = regexp.MustCompile(`"receipt":"[^"]+"`)
-
 func replyOverHTTP(r *bodiesRun, at *harness.Node, caller int) error {
-	r.ask()
-	var receipt []byte
-	for receipt == nil {
-		text, err := r.answer(at.URL(), "POST /v1/endpoints/asks/durables/work/receive?lease=1h&wait=1s", "", caller)
-		if err != nil {
-			return err
-		}
-		receipt = receiptMember.Find(text)
-	}
-	_, err := r.answer(at.URL(), "POST /v1/endpoints/asks/replies", `{`+string(receipt)+`,"message":{"body":"BODY"}}`, caller)
+	body := fmt.Sprintf(`{"receipt":"%s","message":{"body":"BODY"}}`, must(r.receipts[caller].MarshalText()))
+	_, err := r.answer(at.URL(), "POST /v1/endpoints/asks/replies", body, caller)
 	return err
 }
 
