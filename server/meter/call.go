@@ -40,17 +40,30 @@ type Call struct {
 	sent perdurepb.Counted // of the goroutine that sends
 }
 
+// headway is how much of a large message a client must move for each second that it keeps the server waiting. A server that ended
+// all clients whose messages take longer than a second would get the same messages again, and finish none of them.
+const headway = 2 << 20
+
 // flow is data on its way in one direction.
 type flow struct {
 	held  int // bytes
 	since time.Time
 	older int // bytes that are held since then at the longest; the others came later
+	moved int // bytes that the client has sent or read since then
+}
+
+// progress counts data that the client has sent or read. Each headway lets the wait for the client begin again.
+func (f *flow) progress(n int, now time.Time) {
+	f.moved += n
+	if f.moved >= headway {
+		f.since, f.older, f.moved = now, f.held, 0
+	}
 }
 
 // add counts data that came in.
 func (f *flow) add(n int, now time.Time) {
 	if f.held == 0 {
-		f.since, f.older = now, n
+		f.since, f.older, f.moved = now, n, 0
 	}
 	f.held += n
 }

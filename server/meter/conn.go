@@ -89,6 +89,7 @@ func (c *Conn) receives(f frame) {
 		c.pass = max(0, c.pass-f.length)
 		if call := c.open[f.stream]; call != nil {
 			call.in.add(f.length, now)
+			call.in.progress(f.length, now)
 			c.hold(f.length)
 		}
 	case frameReset:
@@ -138,6 +139,7 @@ func (c *Conn) sends(f frame) {
 		defer c.mu.Unlock()
 		if call := c.open[f.stream]; call != nil {
 			n := call.out.take(f.length, now)
+			call.out.progress(n, now)
 			call.read += n
 			c.hold(-n)
 		}
@@ -243,15 +245,36 @@ func (c *Conn) halted() (since time.Time, ok bool) {
 }
 
 // handled returns the bytes of large requests that handlers have, and will give back by themselves.
+// A request that the connection is reading in its turn counts with a usual size.
 func (c *Conn) handled() (bytes int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	arrives := false
 	for _, call := range c.open {
 		if call.handled > stride && !call.kept {
 			bytes += call.handled
 		}
+		arrives = arrives || call.awaited && call.in.held > stride
+	}
+	if arrives && c.pass > 0 {
+		bytes += largest / 2
 	}
 	return bytes
+}
+
+// readsAgain ends a pause. That pause does not count against a client which has made headway before it.
+func (c *Conn) readsAgain() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.paused.IsZero() {
+		return
+	}
+	c.paused = time.Time{}
+	for _, call := range c.open {
+		if call.awaited && call.in.held >= headway {
+			call.in.since = time.Now()
+		}
+	}
 }
 
 // proceed lets the connection read a whole message, however much others hold.

@@ -103,3 +103,38 @@ func TestATurnEndsWithItsMessage(t *testing.T) {
 		<-sent
 	})
 }
+
+// Each message takes three seconds, as on a slow network. All arrive, and not too many at once.
+func TestSlowLargeMessagesArrive(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, parts, clients = Limit / 2, 15, 40
+		m := New(limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		done := make(chan bool)
+		for range clients {
+			c, _ := newConn(t, m)
+			go func() {
+				call := c.handle(1)
+				call.Await()
+				c.data(1, share+1)
+				for i := range parts {
+					c.data(1, 1<<20)
+					if held := m.Held(); held > 2*limit {
+						t.Errorf("the server holds %d MiB", held>>20)
+					}
+					if i > 3 { // the rest was in the buffers of the network
+						time.Sleep(300 * time.Millisecond)
+					}
+				}
+				call.Received(parts<<20 + share + 1 - messagePrefix)
+				call.Await()
+				done <- isClosed(c)
+			}()
+		}
+		for range clients {
+			if <-done {
+				t.Error("a client was disconnected")
+			}
+		}
+	})
+}

@@ -115,11 +115,7 @@ func (m *Meter) fits(held, most int) bool {
 func (m *Meter) wait(c *Conn, held *int, most int) {
 	reads := held == &c.held
 	if m.held.Load() > m.limit && reads {
-		defer func() {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			c.paused = time.Time{}
-		}()
+		defer c.readsAgain()
 	}
 	for m.held.Load() > m.limit {
 		m.sweep()
