@@ -2,6 +2,8 @@
 // messages and bytes a second, the time until a message is confirmed and until it
 // is received, and the resources that servers and clients use.
 //
+// This package is not offered to users, and may change in any version.
+//
 //	StartServers ─▶ Servers ─▶ Connect, Usage ─▶ Load ─▶ Run ─▶ Figures
 //	                                                     several runs ─▶ Summarize ─▶ Compare, WriteCSV, WriteReport
 //	                                                     saved JSON ─▶ ReadResults ─▶ WriteResults

@@ -1,6 +1,7 @@
 package bench
 
 import (
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -11,7 +12,7 @@ import (
 // in use, and those that may not be ours.
 func TestSweep(t *testing.T) {
 	parent := t.TempDir()
-	lay := func(name string, locked bool) *os.File {
+	lay := func(name string, locked bool) io.Closer {
 		t.Helper()
 		dir := filepath.Join(parent, name)
 		if err := os.MkdirAll(filepath.Join(dir, "s1"), 0o700); err != nil {

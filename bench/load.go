@@ -17,7 +17,7 @@ import (
 
 // Limits and defaults of a Load.
 const (
-	MaxPublishers = 1024
+	maxPublishers = 1024
 	MaxSize       = message.MaxMessageSize - 1<<10 // of a body; the rest of the message needs some room
 
 	DefaultWarmup   = 2 * time.Second
@@ -29,7 +29,7 @@ const (
 
 	DefaultBackupRate = 100_000 // of backup
 	DefaultSteadyRate = 50_000  // of rejoin and resize
-	DefaultBound      = 100_000 // messages of a stream that are published but not consumed
+	defaultBound      = 100_000 // messages of a stream that are published but not consumed
 
 	// stampSize is how many bytes of a body the time of publishing takes.
 	stampSize = 8
@@ -198,7 +198,7 @@ func (l Load) Validate() error {
 		check("size", l.Size, 0, MaxSize)
 	}
 	check("count", l.Count, 0, 1<<40)
-	check("publishers", l.Publishers, 1, MaxPublishers)
+	check("publishers", l.Publishers, 1, maxPublishers)
 	check("window", l.Window, 1, client.MaxWindowBatches)
 	check("batch", l.Batch, 1, message.MaxBatchSize)
 	check("together", l.Together, 0, message.MaxBatchMessages)
@@ -262,13 +262,13 @@ func (l Load) withDefaults() Load {
 		set(&l.Publishers, EverydayClients)
 		set(&l.Workers, EverydayClients)
 		set(&l.Prefetch, EverydayPrefetch)
-		set(&l.Backlog, EverydayBound)
+		set(&l.Backlog, everydayBound)
 	case "http":
 		l.Sync, l.Protocol = l.Together == 0, cmp.Or(l.Protocol, ProtocolHTTP)
 		set(&l.Publishers, HTTPClients)
 		set(&l.Workers, HTTPClients)
 		set(&l.Prefetch, HTTPPrefetch)
-		set(&l.Backlog, max(EverydayBound, boundBatches*l.Together))
+		set(&l.Backlog, max(everydayBound, boundBatches*l.Together))
 	case "backup":
 		set(&l.Rate, DefaultBackupRate)
 	case "rejoin", "resize":
@@ -286,12 +286,12 @@ func (l Load) withDefaults() Load {
 	if l.Scenario == "map" {
 		set(&l.Workers, mapCallers)
 		set(&l.Keys, DefaultKeys)
-		l.Endpoint = cmp.Or(l.Endpoint, MapEndpoint)
+		l.Endpoint = cmp.Or(l.Endpoint, mapEndpoint)
 	}
 	if l.Endpoint == "" {
 		l.Endpoint = DefaultEndpoint
 		if l.Workers > 0 {
-			l.Endpoint = SharedEndpoint
+			l.Endpoint = sharedEndpoint
 		}
 	}
 	l.Duration, l.Warmup = cmp.Or(l.Duration, DefaultDuration), max(0, cmp.Or(l.Warmup, DefaultWarmup))

@@ -47,7 +47,7 @@ func TestRunNeedsServers(t *testing.T) {
 
 func TestDefaults(t *testing.T) {
 	l := Load{Workers: 4}.withDefaults()
-	if l.Endpoint != SharedEndpoint || l.Duration != DefaultDuration || l.Warmup != DefaultWarmup || l.Publishers != 1 {
+	if l.Endpoint != sharedEndpoint || l.Duration != DefaultDuration || l.Warmup != DefaultWarmup || l.Publishers != 1 {
 		t.Errorf("%+v", l)
 	}
 	if l := (Load{Warmup: -1}).withDefaults(); l.Warmup != 0 || l.Endpoint != DefaultEndpoint {

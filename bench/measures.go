@@ -65,7 +65,7 @@ func zeroIsUnknown(key string) bool {
 }
 
 // Higher reports whether a higher number is better.
-func Higher(key string) bool { return strings.HasSuffix(key, "_per_s") || key == ShareOfGRPC }
+func Higher(key string) bool { return strings.HasSuffix(key, "_per_s") || key == shareOfGRPC }
 
 // Numbers returns all measured numbers by key, including those of single scenarios.
 func (f *Figures) Numbers() map[string]float64 {

@@ -8,7 +8,7 @@ import (
 // Names in the realm of a benchmark.
 const (
 	DefaultEndpoint = "bench"  // a store with one standard durable
-	SharedEndpoint  = "shared" // a store with one shared durable
+	sharedEndpoint  = "shared" // a store with one shared durable
 
 	standardDurable = "keep"
 	sharedDurable   = "work"
@@ -53,11 +53,11 @@ func (r Realm) Document() []byte {
 		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", name, name, standardDurable)
 	}
 	for i := range max(1, r.Queues) {
-		name := numbered(SharedEndpoint, i)
+		name := numbered(sharedEndpoint, i)
 		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", name, name, sharedDurable)
 	}
 	if r.Map {
-		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", MapEndpoint, MapEndpoint, mapDurable)
+		fmt.Fprintf(&b, "  - {name: %s, store: %s, default_durable: %s}\n", mapEndpoint, mapEndpoint, mapDurable)
 	}
 	return []byte(b.String())
 }
@@ -96,7 +96,7 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 	}
 	r.queues(b, i)
 	if r.Map {
-		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: map}\n", MapEndpoint, mapDurable)
+		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: map}\n", mapEndpoint, mapDurable)
 	}
 }
 
@@ -104,7 +104,7 @@ func (r Realm) cluster(b *strings.Builder, i int) {
 func (r Realm) queues(b *strings.Builder, i int) {
 	for k := i; k < max(1, r.Queues); k += max(1, r.Clusters) {
 		fmt.Fprintf(b, "      - name: %s\n        durables:\n          - {name: %s, type: shared, prefetch: %d}\n",
-			numbered(SharedEndpoint, k), sharedDurable, prefetch)
+			numbered(sharedEndpoint, k), sharedDurable, prefetch)
 	}
 }
 

@@ -54,11 +54,6 @@ type reportRow struct {
 
 type reportCell struct{ Median, Range string }
 
-// WriteReport writes a self-contained page with the charts of one run's loads.
-func WriteReport(w io.Writer, list []*Summary, now time.Time) error {
-	return WriteResults(w, []Results{{Name: "this run", Loads: list}}, now)
-}
-
 // WriteResults writes a self-contained page with charts. It compares the loads of the last
 // results with those of the earlier ones, and Perdure with its peers. The names of the
 // results must differ.

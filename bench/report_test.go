@@ -213,7 +213,7 @@ func TestReportOfOddNumbers(t *testing.T) {
 	page(t, read(t, "a", odd))
 	page(t, read(t, "a", odd), read(t, "b", odd+odd), read(t, "c", `{"scenario":"publish"}{"scenario":"idle"}`))
 	has(t, page(t), "There are no results.")
-	if err := WriteReport(io.Discard, nil, time.Now()); err != nil {
+	if err := writeReport(io.Discard, nil, time.Now()); err != nil {
 		t.Error(err)
 	}
 }
@@ -238,4 +238,9 @@ func TestMedianCurve(t *testing.T) {
 	if want := []Percentile{{Percent: 50, Time: 2, Min: 1, Max: 9}}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
+}
+
+// writeReport writes a self-contained page with the charts of one run's loads.
+func writeReport(w io.Writer, list []*Summary, now time.Time) error {
+	return WriteResults(w, []Results{{Name: "this run", Loads: list}}, now)
 }

@@ -17,7 +17,7 @@ const (
 	EverydaySize     = 512  // on the command line
 	EverydayClients  = 16   // publishers, and workers
 	EverydayPrefetch = 256  // as that of a shared durable
-	EverydayBound    = 5000 // messages that are confirmed but not handled
+	everydayBound    = 5000 // messages that are confirmed but not handled
 
 	// boundPoll is how often a waiting publisher checks whether the workers have caught up.
 	boundPoll = 5 * time.Millisecond

@@ -20,8 +20,8 @@ const (
 	boundBatches = 200
 )
 
-// ShareOfGRPC is the key in Figures.More that SetShares writes.
-const ShareOfGRPC = "share_of_grpc"
+// shareOfGRPC is the key in Figures.More that SetShares writes.
+const shareOfGRPC = "share_of_grpc"
 
 // protocols is the load of everyday, in single messages or in batches, over gRPC or over the HTTP data API.
 func protocols(r *run) (*Figures, error) {
@@ -52,7 +52,7 @@ func SetShares(list []*Figures) {
 		twin.Protocol = ProtocolGRPC
 		for _, other := range list {
 			if sameLoad(twin, *other) {
-				f.More[ShareOfGRPC] = rounded(ratio(f.MsgsPerSec, other.MsgsPerSec))
+				f.More[shareOfGRPC] = rounded(ratio(f.MsgsPerSec, other.MsgsPerSec))
 			}
 		}
 	}

@@ -12,7 +12,7 @@ func TestSharesCompareEqualLoads(t *testing.T) {
 	}
 	SetShares(list)
 	for i, want := range []float64{0, 0.25, 0.2, 0.6, 0, 0} {
-		if got := list[i].More[ShareOfGRPC]; got != want {
+		if got := list[i].More[shareOfGRPC]; got != want {
 			t.Errorf("%s has the share %v, want %v", list[i].Describe(), got, want)
 		}
 	}

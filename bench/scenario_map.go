@@ -9,8 +9,8 @@ import (
 )
 
 const (
-	// MapEndpoint has a store with a map.
-	MapEndpoint = "map"
+	// mapEndpoint has a store with a map.
+	mapEndpoint = "map"
 	mapDurable  = "table"
 	// mapCallers is how many goroutines use the map at once, unless Load.Workers says so.
 	mapCallers = 64

@@ -18,7 +18,7 @@ func stream(r *run) (*Figures, error) {
 	if err := r.feedAll(); err != nil {
 		return nil, err
 	}
-	bound := int64(cmp.Or(r.load.Backlog, DefaultBound))
+	bound := int64(cmp.Or(r.load.Backlog, defaultBound))
 	for _, f := range r.feeds {
 		f.stamped, f.hold = true, r.holdAbove(bound)
 	}

@@ -38,7 +38,7 @@ type look struct {
 // fillBeside publishes a backlog to the second store of the load's cluster. No subscriber
 // consumes it.
 func (r *run) fillBeside(backlog int) error {
-	if err := r.feedAllTo(SharedEndpoint); err != nil {
+	if err := r.feedAllTo(sharedEndpoint); err != nil {
 		return err
 	}
 	if err := r.publishMore("fill", backlog); err != nil {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"github.com/gofrs/flock"
 )
 
 // dirPrefix begins the names of this package's directories.
@@ -13,7 +15,7 @@ const dirPrefix = "perdure-bench-"
 // workDir is a directory for the files of one run.
 type workDir struct {
 	path string
-	lock *os.File // marks the directory as in use; may be nil
+	lock *flock.Flock // marks the directory as in use; may be nil
 }
 
 // makeWorkDir makes a directory in parent, or in the system's directory of
@@ -36,7 +38,9 @@ func makeWorkDir(parent string) (workDir, error) {
 // remove removes the directory and all that is in it. Further calls do nothing.
 func (d workDir) remove() error {
 	err := os.RemoveAll(d.path)
-	_ = d.lock.Close() // closing nil, or closing twice, returns an error that does not matter
+	if d.lock != nil {
+		_ = d.lock.Close() // nothing was written
+	}
 	if err != nil {
 		return fmt.Errorf("bench: %w", err)
 	}

@@ -1,10 +1,12 @@
 package bench
 
 import (
+	"errors"
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
+
+	"github.com/gofrs/flock"
 )
 
 // lockName is the file that marks a directory as in use. The process that uses the
@@ -12,22 +14,18 @@ import (
 // whatever way.
 const lockName = "perdure-bench.lock"
 
-// claim marks a directory as used by this process until the file is closed. The
+// claim marks a directory as used by this process until the lock is closed. The
 // file gets its name only after it is locked, so no other process can find it
 // unlocked by mistake.
-func claim(dir string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(dir, lockName+".new"), os.O_CREATE|os.O_EXCL|os.O_RDWR, 0o600)
-	if err != nil {
+func claim(dir string) (*flock.Flock, error) {
+	lock := flock.New(filepath.Join(dir, lockName+".new"))
+	if err := lock.Lock(); err != nil {
 		return nil, err
 	}
-	if err = syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err == nil {
-		err = os.Rename(f.Name(), filepath.Join(dir, lockName))
+	if err := os.Rename(lock.Path(), filepath.Join(dir, lockName)); err != nil {
+		return nil, errors.Join(err, lock.Close())
 	}
-	if err != nil {
-		_ = f.Close()
-		return nil, err
-	}
-	return f, nil
+	return lock, nil
 }
 
 // sweep removes the directories of killed runs from parent. These are the
@@ -41,13 +39,10 @@ func sweep(parent string) {
 			continue
 		}
 		dir := filepath.Join(parent, e.Name())
-		f, err := os.OpenFile(filepath.Join(dir, lockName), os.O_RDWR, 0)
-		if err != nil {
-			continue
-		}
-		if syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
+		lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(os.O_RDWR))
+		if free, _ := lock.TryLock(); free {
 			_ = os.RemoveAll(dir)
 		}
-		_ = f.Close()
+		_ = lock.Close()
 	}
 }

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -32,7 +31,7 @@ type Change struct {
 	Action   string `json:"action"` // create, update or delete
 	Detail   string `json:"detail"`
 	Destroys bool   `json:"destroys"` // stored messages are deleted
-	// Holds has these messages. PlanRealm sets it, and ErrWouldDelete; earlier servers do not.
+	// Holds has these messages. PlanRealm sets it, and ErrWouldDelete.
 	Holds *Held `json:"holds,omitempty"`
 }
 
@@ -65,17 +64,16 @@ func (a *Admin) GetRealm(ctx context.Context, revision uint64) (*Realm, error) {
 // says how many messages it would delete.
 // If the definition is invalid, the error is ErrRealmInvalid, and the Error's
 // Problems list everything that is wrong. file is the name that error messages use
-// for the document. If a server of an earlier release answers, and would delete a store instead of moving it
-// to another cluster, the error is ErrUnsupported.
+// for the document.
 func (a *Admin) PlanRealm(ctx context.Context, document []byte, file string) (*Plan, error) {
 	call := rpc(perdurepb.AdminClient.PlanRealm, &perdurepb.PlanRealmRequest{Document: document, File: file})
-	r, err := ask(ctx, a.c.router, "plan realm", reads, refusingLostMoves(call.withDefinition()))
+	r, err := ask(ctx, a.c.router, "plan realm", reads, call)
 	if err != nil {
 		return nil, err
 	}
 	return &Plan{
 		Revision: r.Revision, Changes: changesOf(r.Changes), Warnings: problemsOf(r.Warnings), Unadministered: r.Unadministered,
-		LockedOut: cmp.Or(r.LockedOut, earlierLockedOut(r.Warnings)),
+		LockedOut: r.LockedOut,
 	}, nil
 }
 
@@ -128,7 +126,7 @@ func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, op
 	if request.allowDelete {
 		call = rpc(perdurepb.AdminClient.ApplyRealm, request.ApplyRealmRequest)
 	}
-	r, err := ask(ctx, a.c.router, "apply realm", does, call.withDefinition())
+	r, err := ask(ctx, a.c.router, "apply realm", does, call)
 	if err != nil {
 		return nil, err
 	}
@@ -176,8 +174,8 @@ type Leadership struct {
 // with the new leader, as they do when a server stops. If the service cannot lead now, the
 // error is ErrCannotLead, and leadership stays where it is.
 func (a *Admin) LeadCluster(ctx context.Context, cluster, service string) (*Leadership, error) {
-	r, err := ask(ctx, a.c.router, "lead cluster", repeats, rpc(perdurepb.AdminClient.LeadCluster, &perdurepb.LeadClusterRequest{Cluster: cluster, Service: service}).
-		ifTooOld(ErrCannotLead, "a server runs an earlier version, which moves leadership only when it stops; upgrade all servers first"))
+	request := &perdurepb.LeadClusterRequest{Cluster: cluster, Service: service}
+	r, err := ask(ctx, a.c.router, "lead cluster", repeats, rpc(perdurepb.AdminClient.LeadCluster, request))
 	if err != nil {
 		return nil, err
 	}

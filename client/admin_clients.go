@@ -15,7 +15,7 @@ import (
 
 // ClientInfo describes a client that publishes, subscribes, takes or browses.
 type ClientInfo struct {
-	// ID identifies the client as long as it is open. It is empty for publishers of earlier versions.
+	// ID identifies the client as long as it is open. It is empty if the client does not say it.
 	ID      string         `json:"id"`
 	Name    string         `json:"name"` // as WithName gave it
 	User    string         `json:"user,omitempty"`
@@ -109,7 +109,6 @@ func eachServer[R any](ctx context.Context, a *Admin, what string, call adminCal
 	}
 	servers := slices.DeleteFunc(first.Servers, func(s *perdurepb.ServerStatus) bool { return !s.Up || s.Client == "" })
 	answers, errs := make([]R, len(servers)), make([]error, len(servers))
-	call = call.ifTooOld(ErrUnsupported, "it runs an earlier version, which cannot do this; upgrade it")
 	var wg sync.WaitGroup
 	for i, s := range servers {
 		wg.Go(func() {

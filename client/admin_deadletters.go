@@ -38,7 +38,7 @@ type DeadLetter struct {
 type Letters struct {
 	Store   string       // only letters from this store
 	Durable string       // only letters from durables of this name
-	Reason  string       // only letters with this reason, such as message.ReasonExpired. Servers up to 0.3.0 answer ErrUnsupported
+	Reason  string       // only letters with this reason, such as message.ReasonExpired
 	Matcher string       // only letters whose fields match
 	IDs     []message.ID // only these
 	From    message.ID   // only letters from this id on
@@ -54,7 +54,7 @@ type Letters struct {
 func (w *Letters) filter() *perdurepb.LetterFilter {
 	f := &perdurepb.LetterFilter{Store: w.Store, Durable: w.Durable, Matcher: w.Matcher, NextId: uint64(w.From), UntilId: uint64(w.Until)}
 	if f.Reason = w.Reason; w.Reason != "" {
-		f.Matcher = laterOnly + f.Matcher
+		f.Matcher = matcherMark + f.Matcher
 	}
 	for _, id := range slices.Compact(slices.Sorted(slices.Values(w.IDs))) {
 		if n := len(f.Ids); n > 0 && f.Ids[n-1]+1 == uint64(id) {
@@ -66,21 +66,6 @@ func (w *Letters) filter() *perdurepb.LetterFilter {
 	return f
 }
 
-// withLetters sets the error for a server that does not know a part of a filter.
-func (call adminCall[R]) withLetters(f *perdurepb.LetterFilter) adminCall[R] {
-	if f.Reason == "" {
-		return call.withMatcher(f.Matcher)
-	}
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		answer, err := call(ctx, admin)
-		if refusesMark(f.Matcher, err) {
-			err = refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, which selects no dead letters by their reason; upgrade all servers first",
-				namerOf(ctx, admin, "the leader")())
-		}
-		return answer, err
-	}
-}
-
 // DeadLetters returns the letters of a dead-letter store, the oldest first. It reads them in pages, so
 // there may be any number of them. The iteration ends after an error.
 func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) iter.Seq2[DeadLetter, error] {
@@ -88,7 +73,7 @@ func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) it
 		f := which.filter()
 		for {
 			r, err := ask(ctx, a.c.router, "list dead letters", reads,
-				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}).withLetters(f))
+				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}))
 			if err != nil {
 				yield(DeadLetter{}, err)
 				return
@@ -157,7 +142,7 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 	f := which.filter()
 	for {
 		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats,
-			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}).withLetters(f))
+			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}))
 		if err != nil {
 			return result, err
 		}
@@ -185,7 +170,8 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 func (a *Admin) PurgeDeadLetters(ctx context.Context, store string, which Letters) (letters uint64, err error) {
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}).withLetters(f))
+		request := &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}
+		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, request))
 		if err != nil {
 			return letters, err
 		}

@@ -56,7 +56,6 @@ func (a *Admin) diagnose(ctx context.Context, s namedServer) Diagnosis {
 	}
 	// As in NTP: the way there and the way back count as equally long.
 	there, hither := time.Unix(0, r.Received).Sub(sent), back.Sub(time.Unix(0, r.Answered))
-	r.DiskHangs = r.DiskHangs || earlierDiskHangs(r.DiskProblem)
 	d.Report, d.Skew, d.SkewError = r, (there-hither)/2, max(0, (there+hither)/2)
 	if cc, err := a.c.router.conn(s.address); err == nil {
 		d.Relayed = a.c.router.mayDial(s.address) && !cc.soon(ctx)

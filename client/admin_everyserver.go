@@ -18,7 +18,7 @@ import (
 // ServerProblem says why a server did not answer a call that goes to all servers.
 type ServerProblem struct {
 	Server  string `json:"server"`
-	Reason  string `json:"reason"` // as in [Error]; UNSUPPORTED for a server of an earlier version
+	Reason  string `json:"reason"` // as in [Error]
 	Message string `json:"message"`
 }
 
@@ -72,7 +72,6 @@ type namedAnswer interface{ GetServer() string }
 func askServer[R namedAnswer](ctx context.Context, router *router, s namedServer, timeout time.Duration, call adminCall[R]) (R, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	call = call.ifTooOld(ErrUnsupported, "server "+s.name+" runs an earlier version, which cannot do this; upgrade it")
 	r, _, err := askAt(limited, router, s.address, call)
 	switch {
 	case ctx.Err() != nil:

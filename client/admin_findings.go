@@ -8,7 +8,7 @@ import (
 
 // Finding is a warning or a problem of a status, as data.
 type Finding struct {
-	// Kind is a stable name such as "disk-full"; docs/reference/json-output.md lists them. It may be empty with servers up to 0.5.0.
+	// Kind is a stable name such as "disk-full"; docs/reference/json-output.md lists them.
 	Kind string `json:"kind"`
 	// Server is set for the kinds that concern one server.
 	Server string `json:"server,omitempty"`
@@ -19,10 +19,7 @@ type Finding struct {
 	Problem bool `json:"problem"`
 }
 
-func findingsOf(sent []*perdurepb.Finding, warnings, problems []string) (list []Finding) {
-	if len(sent) == 0 {
-		return earlierFindings(warnings, problems)
-	}
+func findingsOf(sent []*perdurepb.Finding) (list []Finding) {
 	for _, f := range sent {
 		list = append(list, Finding{Kind: f.Kind, Server: f.Server, Text: f.Text, Advice: f.Advice, Problem: f.Problem})
 	}

@@ -17,14 +17,12 @@ type Raised struct {
 }
 
 // RaiseLevel raises the realm group to the newest level if cluster is empty. Otherwise it raises a cluster with all
-// its parts to the level of the realm, and at least to 1. A level says which corrections of replicated behaviour are in force. Releases that do not
+// its parts to the level of the realm. A level says which corrections of replicated behaviour are in force. Releases that do not
 // know the level cannot open the group's data afterwards: see docs/operate/upgrading.md.
 //
-// If a server does not know the level, the error names it. While the level is held, only the realm group may begin.
-// RaiseLevel may be called again.
+// If a server does not know the level, the error names it. RaiseLevel may be called again.
 func (a *Admin) RaiseLevel(ctx context.Context, cluster string) (*Raised, error) {
-	r, err := ask(ctx, a.c.router, "raise the level", repeats, rpc(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}).
-		ifTooOld(ErrInvalidArgument, "a server runs a release before 0.3.0, which has no levels; perdure status shows which; upgrade all servers first"))
+	r, err := ask(ctx, a.c.router, "raise the level", repeats, rpc(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}))
 	if err != nil {
 		return nil, err
 	}

@@ -38,7 +38,7 @@ type room struct {
 func startRoom(t *testing.T) room {
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)
-	return room{t, ctx, connectAtLevel0(t, roomRealm)}
+	return room{t, ctx, connectDefined(t, roomRealm)}
 }
 
 func (r room) check(err error) {
@@ -85,20 +85,18 @@ func (r room) wantLevels(want ...uint32) {
 	}
 }
 
-func TestTransactionInFullStoreRaisesLevel(t *testing.T) {
+func TestTransactionFreesRoomInFullStore(t *testing.T) {
 	t.Parallel()
-	testnet.Bubble(t, testTransactionInFullStoreRaisesLevel)
+	testnet.Bubble(t, testTransactionFreesRoomInFullStore)
 }
 
-func testTransactionInFullStoreRaisesLevel(t *testing.T) {
+func testTransactionFreesRoomInFullStore(t *testing.T) {
 	r := startRoom(t)
 	held := r.deliveries("jobs", 2)
-	r.wantLevels(0, 0, 0)
 	for _, d := range held {
 		_, err := r.c.Tx().Publish("jobs", text("step 2")).Ack(d).Commit(r.ctx)
 		r.check(err)
 	}
-	r.wantLevels(0, 1, 0)
 }
 
 func TestFullStoreKeepsDeadLetters(t *testing.T) {
@@ -109,7 +107,6 @@ func TestFullStoreKeepsDeadLetters(t *testing.T) {
 func testFullStoreKeepsDeadLetters(t *testing.T) {
 	r := startRoom(t)
 	held := r.deliveries("mails", 3)
-	r.wantLevels(0, 0, 0)
 	for _, d := range held {
 		r.check(d.Reject("no such address"))
 	}
@@ -129,7 +126,6 @@ func testFullStoreKeepsDeadLetters(t *testing.T) {
 	if stay != 1 || letters != 2 {
 		t.Errorf("%d messages stay, and there are %d letters; want 1 and 2", stay, letters)
 	}
-	r.wantLevels(0, 1, 0)
 }
 
 func TestRaiseLevels(t *testing.T) {
@@ -142,10 +138,10 @@ func testRaiseLevels(t *testing.T) {
 	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
-	for _, before := range []uint32{0, 5} {
+	for range 2 {
 		got, err := r.c.Admin().RaiseLevels(r.ctx)
 		r.check(err)
-		if want := []client.Raised{{Before: before, Level: 5}, {Cluster: "main", Before: before, Level: 5}}; !slices.Equal(got, want) {
+		if want := []client.Raised{{Before: 5, Level: 5}, {Cluster: "main", Before: 5, Level: 5}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
 		r.wantLevels(5, 5, 5)

@@ -51,7 +51,6 @@ type LinkStatus struct {
 // Links describes the pairs of all links, sorted by link, source and destination. It asks all servers as Status
 // does, but costs them less.
 func (a *Admin) Links(ctx context.Context) ([]LinkStatus, error) {
-	// Servers of earlier versions have no links, and obey ProcessOnly.
 	all, err := a.statusEach(ctx, &perdurepb.StatusRequest{LinksOnly: true, ProcessOnly: true})
 	if err != nil {
 		return nil, err
@@ -75,7 +74,6 @@ func (a *Admin) ResumeLink(ctx context.Context, link string) (warnings []string,
 // the list, and starts the time again. The pauses of PauseLink and of other holders do not change.
 //
 // Each server keeps the hold in its memory. So one that does not answer or restarts may let messages cross, which is no error.
-// If a server runs an earlier release, the error is ErrUnsupported, and the others still have the hold.
 func (a *Admin) HoldLinks(ctx context.Context, holder uint64, links []string) error {
 	const what = "hold links"
 	servers, err := a.everyServer(ctx, what, "")
@@ -83,10 +81,7 @@ func (a *Admin) HoldLinks(ctx context.Context, holder uint64, links []string) er
 		return err
 	}
 	call := rpc(perdurepb.AdminClient.HoldLinks, &perdurepb.HoldLinksRequest{Holder: holder, Links: links})
-	_, problems, err := askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.HoldLinksResponse] { return call })
-	if at := slices.IndexFunc(problems, func(p ServerProblem) bool { return p.Reason == "UNSUPPORTED" }); at >= 0 {
-		return refusal(ErrUnsupported, nil, "%s", problems[at].Message)
-	}
+	_, _, err = askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.HoldLinksResponse] { return call })
 	return err
 }
 

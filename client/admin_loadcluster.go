@@ -45,10 +45,6 @@ type LoadedState struct {
 	// AlreadyLoaded says that the cluster had already completed this load, so nothing
 	// was done now. Resumed says that the cluster has been resumed since then.
 	AlreadyLoaded, Resumed bool
-	// Before is an alias of AlreadyLoaded: both have the same value.
-	//
-	// Deprecated: Use AlreadyLoaded.
-	Before bool
 }
 
 // LoadedStore is a store of a LoadedState.
@@ -124,7 +120,7 @@ func (a *Admin) LoadCluster(ctx context.Context, cluster string, r LoadRequest) 
 }
 
 func loadedState(l *perdurepb.StateLoaded, manifest []byte) *LoadedState {
-	out := &LoadedState{StateHash: l.StateHash, Bytes: l.Bytes, Messages: l.Messages, Manifest: manifest, AlreadyLoaded: l.Before, Before: l.Before, Resumed: l.Resumed}
+	out := &LoadedState{StateHash: l.StateHash, Bytes: l.Bytes, Messages: l.Messages, Manifest: manifest, AlreadyLoaded: l.Before, Resumed: l.Resumed}
 	for _, s := range l.Stores {
 		out.Stores = append(out.Stores, LoadedStore{Name: s.Name, From: s.From, Messages: s.Messages, Durables: s.Durables, Pending: s.Pending})
 	}

@@ -70,7 +70,7 @@ type LostMessage struct {
 	Rest bool
 	// Former is the first id of a message that was recovered and lost again, or 0.
 	Former message.ID
-	// Unretained says that retention is not to get the message. That needs level 3.
+	// Unretained says that retention is not to get the message.
 	Unretained bool
 	// Letters has LostTarget.Letters for some Durables. The dead letters of other queues need room in all queues.
 	Letters map[string][]string
@@ -112,7 +112,7 @@ func (a *Admin) LostMessages(ctx context.Context, q LostQuery, each func(*LostMe
 				return err
 			}
 		}
-		described := r.Messages // release 0.3.0 describes none
+		described := r.Messages
 		return eachLost(r, func(s Stored) error {
 			var p *perdurepb.Lost
 			if len(described) > 0 {
@@ -170,7 +170,7 @@ type LostTopology struct {
 	CutOff  map[string]bool // the keys whose values the promoted site never had
 }
 
-// LostTopologies returns those of the cluster and the promotion of a query, the older ones first. A server of release 0.4.0 returns none.
+// LostTopologies returns those of the cluster and the promotion of a query, the older ones first.
 func (a *Admin) LostTopologies(ctx context.Context, q LostQuery) (all []LostTopology, _ error) {
 	request := &perdurepb.SiteLostRequest{Cluster: q.Cluster, Promotion: q.Promotion, Topology: true}
 	var last *perdurepb.LostSource
@@ -185,15 +185,6 @@ func (a *Admin) LostTopologies(ctx context.Context, q LostQuery) (all []LostTopo
 		return nil
 	})
 	return all, err
-}
-
-// SiteLost is LostMessages without the deletions, the durables and the notes.
-func (a *Admin) SiteLost(ctx context.Context, q LostQuery, each func(Stored) error) (warnings []string, err error) {
-	report, err := a.lost(ctx, q.request(), func(_ *perdurepb.LostSource, r *perdurepb.SiteLostResponse) error { return eachLost(r, each) })
-	if err != nil {
-		return nil, err
-	}
-	return report.Warnings, nil
 }
 
 // lost calls each for the frames with messages, deletions or entries.
@@ -280,7 +271,7 @@ func recoveredOf(r *perdurepb.RecoverMessagesResponse) *Recovered {
 
 // RecoverMessages stores lost messages in the store that has lost them, under new ids. Only their durables and links get them, and
 // retention. The store skips the messages that it has again, and the keys that have changed since. So you can repeat the call
-// at any time. It needs level 2. After an error, the result says what was done before. Without messages, it only checks that the store
+// at any time. After an error, the result says what was done before. Without messages, it only checks that the store
 // would take some from this client.
 //
 // It discards no message. It waits for room as long as it retries, and then the error is ErrStoreFull. A [Recovery] continues instead.

@@ -31,7 +31,7 @@ type MoveCounts struct {
 // It carries out one step of perdure amqp move. Programs move messages with a [Tx].
 //
 // The counts are exact although an answer was lost. With an error, Moved has the messages that have moved for certain.
-// After ErrConflict, read the entry again, and repeat the step. With servers up to 0.4.0, the error is ErrUnsupported.
+// After ErrConflict, read the entry again, and repeat the step.
 func (a *Admin) MoveMessages(ctx context.Context, step MoveStep) (MoveCounts, error) {
 	m := &perdurepb.MoveMessagesRequest{
 		Store: step.Store, Durable: step.From, To: step.To, Lineage: step.Lineage, Batch: step.Copies, Entry: step.Entry, Revision: uint64(step.Revision),

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -35,8 +34,7 @@ type Purged struct {
 // the call deletes the keys whose present values have these ids.
 //
 // It skips messages that the durable does not have, so it may be repeated. If the store has not assigned
-// one of the ids yet, the error is ErrInvalidArgument. Servers up to 0.2.0 delete nothing, and the error is
-// ErrUnsupported.
+// one of the ids yet, the error is ErrInvalidArgument.
 func (a *Admin) PurgeMessages(ctx context.Context, store, durable string, which Selection) (Purged, error) {
 	switch n := len(which.IDs); {
 	case durable == "":
@@ -49,7 +47,7 @@ func (a *Admin) PurgeMessages(ctx context.Context, store, durable string, which 
 
 // PurgeStoreMessages is [Admin.PurgeMessages] for a whole store: for all its durables, its retention and the backlogs of its links.
 // It does not read the messages, so it also deletes those that an ErrCorrupt names. It takes any number of ids, and
-// needs several steps for many. Servers up to 0.3.0 delete nothing, and the error is ErrUnsupported.
+// needs several steps for many.
 func (a *Admin) PurgeStoreMessages(ctx context.Context, store string, which Selection) (Purged, error) {
 	if len(which.IDs) == 0 {
 		return Purged{}, refusal(ErrInvalidArgument, nil, "the call names no message")
@@ -57,9 +55,6 @@ func (a *Admin) PurgeStoreMessages(ctx context.Context, store string, which Sele
 	all := Purged{Lineage: which.Lineage}
 	for ids := range slices.Chunk(slices.Compact(slices.Sorted(slices.Values(which.IDs))), MaxPurged) {
 		some, err := a.purgeMessages(ctx, store, "", Selection{IDs: ids, Lineage: all.Lineage, DryRun: which.DryRun})
-		if errors.Is(err, ErrNoSuchDurable) {
-			err = refusal(ErrUnsupported, nil, "the leader of store %s runs an earlier version, which deletes single messages only from one durable; upgrade it", store)
-		}
 		if err != nil {
 			return all, err
 		}

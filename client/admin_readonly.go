@@ -35,8 +35,7 @@ type Switched struct {
 // have applied the state, and may be called again.
 func (a *Admin) SetReadOnly(ctx context.Context, cluster, store string, readOnly bool) (*Switched, error) {
 	r, err := ask(ctx, a.c.router, "set read-only", repeats,
-		rpc(perdurepb.AdminClient.SetReadOnly, &perdurepb.SetReadOnlyRequest{Cluster: cluster, Store: store, ReadOnly: readOnly}).
-			ifTooOld(ErrInvalidArgument, "nothing was changed: a server runs an earlier version; upgrade all servers first"))
+		rpc(perdurepb.AdminClient.SetReadOnly, &perdurepb.SetReadOnlyRequest{Cluster: cluster, Store: store, ReadOnly: readOnly}))
 	if err != nil {
 		return nil, err
 	}

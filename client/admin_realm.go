@@ -19,9 +19,6 @@ type Held struct {
 	// Stays means that nothing is deleted: the definition has not adopted the durable, which a
 	// subscriber created.
 	Stays bool `json:"stays,omitempty"`
-	// Outdated means that the messages are not known because a server of the cluster runs an earlier
-	// version. Status has their number then.
-	Outdated bool `json:"-"`
 }
 
 // HeldDurable is a durable that a subscriber created, in a store that would be deleted.
@@ -40,7 +37,7 @@ func heldOf(c *perdurepb.Change) *Held {
 	if pb == nil {
 		return nil
 	}
-	h := &Held{Messages: pb.Messages, Bytes: pb.Bytes, Pending: pb.Pending, Unknown: pb.Unknown, Stays: pb.Stays, Outdated: pb.Outdated}
+	h := &Held{Messages: pb.Messages, Bytes: pb.Bytes, Pending: pb.Pending, Unknown: pb.Unknown, Stays: pb.Stays}
 	h.UpTo = c.GetAction() == "update" || c.GetAction() == "create" // the latter adopts a durable
 	for _, d := range pb.Dynamic {
 		h.Dynamic = append(h.Dynamic, HeldDurable{Name: d.Name, Pending: d.Pending})
@@ -59,9 +56,7 @@ func (DeleteOption) applyTo(r *applyRequest) { r.allowDelete = true }
 
 func (DeleteOption) applySubscribe(*subscribeConfig) {} // only ChangeDurable looks for it
 
-// KeepMessages has no effect.
-//
-// Deprecated: ApplyRealm keeps messages unless it gets [AllowDelete].
+// KeepMessages names the default of ApplyRealm, which deletes messages only with [AllowDelete].
 func KeepMessages() ApplyOption { return applyOption(func(*applyRequest) {}) }
 
 // AllowOpen lets ApplyRealm remove the section security, so that everyone who can connect may do
@@ -145,7 +140,7 @@ type RealmRevision struct {
 	File      string    `json:"file"`    // the name that ApplyRealm was given
 	Changes   uint64    `json:"changes"` // from the revision before it
 	Bytes     uint64    `json:"bytes"`   // of the document
-	// Moves says that the revision has moved stores to other clusters. Releases up to 0.2.0 deleted such a store, and created an empty one.
+	// Moves says that the revision has moved stores to other clusters. Without it, such a store was deleted, and began empty.
 	Moves bool `json:"moves,omitempty"`
 }
 

@@ -33,22 +33,16 @@ func (s *fakeServer) UnlockRealm(ctx context.Context, r *perdurepb.UnlockRealmRe
 	return administer[*perdurepb.UnlockRealmResponse](s, ctx, r)
 }
 
-// Without AllowDelete, ApplyRealm never uses the call that deletes messages, even if only one server has the other.
+// Without AllowDelete, ApplyRealm never uses the call that deletes messages.
 func TestApplyRealmKeepsMessages(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect()
 		defer closeAll(t, c)
-		newer := ""
 		w.admin = func(server string, request any) (any, error) {
 			r, guarded := request.(keeping)
-			_, asksName := request.(*perdurepb.StatusRequest)
 			switch {
-			case asksName:
-				return &perdurepb.StatusResponse{Server: server}, nil
 			case !guarded:
 				t.Errorf("asked for %T", request)
-			case server != newer:
-				return nil, status.Error(codes.Unimplemented, "no method")
 			case r.GetOwner() != "ann" || !r.GetIgnoreLock():
 				t.Errorf("asked for %v", r)
 			}
@@ -58,16 +52,9 @@ func TestApplyRealmKeepsMessages(t *testing.T) {
 			})
 			return nil, errors.Join(err, s.Err())
 		}
-		apply := func() error {
-			_, err := c.Admin().ApplyRealm(t.Context(), []byte("doc"), "", client.AsOwner("ann"), client.IgnoreLock())
-			return err
-		}
-		if err := apply(); !errors.Is(err, client.ErrUnsupported) || errors.Is(err, client.ErrOutcomeUnknown) {
-			t.Errorf("without a server that can do it: %v", err)
-		}
-		newer = "s2"
+		_, err := c.Admin().ApplyRealm(t.Context(), []byte("doc"), "", client.AsOwner("ann"), client.IgnoreLock())
 		var e *client.Error
-		if err := apply(); !errors.Is(err, client.ErrWouldDelete) || !errors.As(err, &e) {
+		if !errors.Is(err, client.ErrWouldDelete) || !errors.As(err, &e) {
 			t.Fatal(err)
 		}
 		want := []client.Change{{Path: "a", Destroys: true, Holds: &client.Held{Messages: 3, Dynamic: []client.HeldDurable{{Name: "d", Pending: 2}}}}}

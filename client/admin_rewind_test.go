@@ -29,7 +29,7 @@ endpoints:
   - {name: orders, store: orders, templates: [few]}
 `
 
-// A cluster at level 0 delivers a whole replay, although it exceeds the limit of the durable.
+// A cluster delivers a whole replay, although it exceeds the limit of the durable.
 func TestReplayBeyondTheLimit(t *testing.T) {
 	t.Parallel()
 	for _, durable := range []string{"small", "created"} {
@@ -44,7 +44,7 @@ func TestReplayBeyondTheLimit(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				c := connectAtLevel0(t, rewindRealm)
+				c := connectDefined(t, rewindRealm)
 				p, err := c.Publisher(ctx, "orders")
 				check(err)
 				for i := range 10 {

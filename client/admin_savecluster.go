@@ -41,7 +41,7 @@ type SaveRequest struct {
 	Applied uint64
 	// Revision, if not 0, is the newest revision of the realm definition. The file then has the
 	// stores and durables of that revision, also if the cluster has not adopted it yet. If the realm
-	// has a later one, the error is ErrRevisionConflict. Servers of 0.2.0 ignore it.
+	// has a later one, the error is ErrRevisionConflict.
 	Revision uint64
 	// Progress, if not nil, is called about once a second.
 	Progress func(StateProgress)

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/internal/standby"
 )
 
 const (
@@ -120,10 +119,6 @@ func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
 func clusterSitesOf(p *perdurepb.ClusterSites) *ClusterSites {
 	if p == nil {
 		return nil
-	}
-	if p.State == "" { // release 0.3.0 samples a large lag, and leaves out what its log has freed
-		p.LagEstimated = p.LagEntries > 0
-		standby.Judge(p)
 	}
 	return &ClusterSites{
 		State: p.State, Loses: p.Loses, Copying: p.Copying, LagEstimated: p.LagEstimated,
@@ -244,18 +239,9 @@ func (a *Admin) promote(ctx context.Context, what string, does effect, request *
 	if looking.Wait(); err != nil {
 		return nil, err
 	}
-	if request.Cluster != "" && r.Cluster == "" {
-		return nil, refusal(ErrSiteRefused, nil, "nothing was changed: the servers of the site run an earlier release, which promotes only whole sites")
-	}
 	p := &Promotion{Realm: r.Realm, Number: r.Promotion, Promoted: r.Promoted, Already: r.Already, Clusters: []PromotedCluster{}, Missing: r.Missing, Warnings: r.Warnings}
 	p.Cluster = r.Cluster
 	for _, c := range r.Clusters {
-		if c.Loses == "" { // release 0.3.0 knows only the log
-			if c.Lossless && !c.Continues {
-				standby.UnlessReleased(c, c.LastEntry)
-			}
-			standby.JudgePlan(c)
-		}
 		doubtAcross(across, request.Site, r.Realm, c)
 		p.Clusters = append(p.Clusters, PromotedCluster{
 			Cluster: c.Cluster, Continues: c.Continues, Source: c.Source, Server: c.Server, LastIndex: c.LastIndex, LastEntry: entryTime(c.LastEntry),

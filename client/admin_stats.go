@@ -20,7 +20,7 @@ type StatsRequest struct {
 	// leader chooses those with the most pending messages and recent deliveries.
 	Durables int
 	// Sum asks for one store without a name in each cluster: the sum of its stores, without their durables.
-	// It has no effect beside Store. Servers of earlier versions list all stores.
+	// It has no effect beside Store.
 	Sum bool
 	// Earlier is a previous answer. With it, Stats computes the rates since then.
 	Earlier *Stats
@@ -175,7 +175,7 @@ func clusterStatsOf(m *perdurepb.ClusterStats) ClusterStats {
 
 func flowOf(m *perdurepb.Flow) Flow {
 	due := m.GetOldestDueAge()
-	if due == 0 && m.GetDelayed() == 0 { // servers of earlier versions count every message as due
+	if due == 0 && m.GetDelayed() == 0 { // servers of release 0.6 count every message as due
 		due = m.GetOldestAge()
 	}
 	return Flow{

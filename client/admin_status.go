@@ -81,8 +81,7 @@ type ServerStatus struct {
 	AwaitsPromotion string `json:"awaits_promotion,omitempty"`
 
 	// Version, BuildRevision and NewestLevel are as in Status. They are empty if the server itself
-	// did not answer. Servers of the first two releases cannot be told apart: their Version is
-	// "0.1.0 or 0.2.0".
+	// did not answer.
 	Version       string `json:"version,omitempty"`
 	BuildRevision string `json:"build_revision,omitempty"`
 	NewestLevel   uint32 `json:"newest_level,omitempty"`
@@ -252,14 +251,14 @@ type DurableStatus struct {
 	Subscribers uint64 `json:"subscribers"`
 	Matcher     string `json:"matcher,omitempty"`
 	// Dynamic says that a subscriber created the durable and the realm definition does
-	// not list it. Servers of earlier versions never set it.
+	// not list it.
 	Dynamic bool    `json:"dynamic,omitempty"`
 	Dropped Dropped `json:"dropped,omitzero"`
 	// Failed is how many pending messages are not delivered again, and are not in the dead-letter
 	// store yet. FailedWhy says what prevents that. The leader tries again.
 	Failed    uint64 `json:"failed,omitempty"`
 	FailedWhy string `json:"failed_why,omitempty"`
-	// MaxDeliveries is that rule, as it is in force. Servers up to 0.3.0 never set it.
+	// MaxDeliveries is that rule, as it is in force.
 	MaxDeliveries int `json:"-"`
 	// Paused says that nothing is delivered until ResumeDurable is called.
 	Paused bool `json:"paused,omitempty"`
@@ -299,7 +298,7 @@ func (a *Admin) Status(ctx context.Context) (*Status, error) {
 
 // BriefStatus is Status for programs that ask often, in realms with many stores. Only leaders describe stores,
 // so a cluster without a leader has none. That also holds for the pairs of links. With omitIdle, leaders leave out the stores,
-// durables and pairs that have no messages. Servers of earlier versions leave out nothing.
+// durables and pairs that have no messages.
 func (a *Admin) BriefStatus(ctx context.Context, omitIdle bool) (*Status, error) {
 	all, err := a.statusEach(ctx, &perdurepb.StatusRequest{LedOnly: true, OmitIdle: omitIdle})
 	if err != nil {
@@ -578,7 +577,7 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		Realm: r.Realm, RealmID: r.RealmId, Revision: r.Revision, Server: r.Server, Version: r.Version,
 		Servers: []ServerStatus{}, Clusters: []ClusterStatus{}, ReadOnly: readOnlyOf(r.ReadOnly),
 		BuildRevision: r.BuildRevision, Level: r.Level, NewestLevel: r.NewestLevel, LevelWaits: r.LevelWaits, HeldLevel: r.HeldLevel,
-		Warnings: r.Warnings, Problems: r.Problems, Findings: findingsOf(r.Findings, r.Warnings, r.Problems), Promotion: r.Promotion,
+		Warnings: r.Warnings, Problems: r.Problems, Findings: findingsOf(r.Findings), Promotion: r.Promotion,
 	}
 	for _, p := range r.Links {
 		s.Links = append(s.Links, linkOf(p, r.Server))
@@ -593,9 +592,6 @@ func statusOf(r *perdurepb.StatusResponse) *Status {
 		}
 		if p.Name == r.Server {
 			server.Version, server.BuildRevision, server.NewestLevel = r.Version, r.BuildRevision, r.NewestLevel
-			if r.Version == "0.1.0-dev" { // as both releases report
-				server.Version = "0.1.0 or 0.2.0"
-			}
 		}
 		s.Servers = append(s.Servers, server)
 	}
@@ -621,7 +617,7 @@ func clusterOf(p *perdurepb.ClusterStatus, server string) ClusterStatus {
 		ID: p.Id, Name: p.Name, PartOf: p.PartOf, Durability: durabilityOf(p.Durability).String(), Leader: p.Leader,
 		Epoch: p.Epoch, Term: p.Term, Services: []ServiceStatus{}, Stores: []StoreStatus{}, Warnings: p.Warnings,
 		Suspended: p.Suspended, Loaded: p.Loaded, Resizing: p.Resizing, Problems: p.Problems, ReadOnly: readOnlyOf(p.ReadOnly),
-		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites), Forming: p.Forming, Findings: findingsOf(p.Findings, p.Warnings, p.Problems),
+		Level: p.Level, LevelWaits: p.LevelWaits, Sites: clusterSitesOf(p.Sites), Forming: p.Forming, Findings: findingsOf(p.Findings),
 	}
 	for _, f := range p.OldStates {
 		c.OldStates = append(c.OldStates, oldStateOf(f, server))

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -74,23 +73,20 @@ func (a *Admin) setPassword(ctx context.Context, what, password string, m *perdu
 }
 
 func (a *Admin) putUser(ctx context.Context, what string, m *perdurepb.PutUserRequest) (defined bool, err error) {
-	r, err := ask(ctx, a.c.router, what, repeats, rpc(perdurepb.AdminClient.PutUser, m).ifTooOld(ErrInvalidArgument, noUsers))
+	r, err := ask(ctx, a.c.router, what, repeats, rpc(perdurepb.AdminClient.PutUser, m))
 	return r.GetDefined(), err
 }
 
 // RemoveUser removes the password of a user. The realm definition is not changed.
 func (a *Admin) RemoveUser(ctx context.Context, name string) error {
 	_, err := ask(ctx, a.c.router, "remove user", repeats,
-		rpc(perdurepb.AdminClient.RemoveUser, &perdurepb.RemoveUserRequest{Name: name}).ifTooOld(ErrInvalidArgument, noUsers))
+		rpc(perdurepb.AdminClient.RemoveUser, &perdurepb.RemoveUserRequest{Name: name}))
 	return err
 }
 
-// noUsers is the error text for a server of an earlier version.
-const noUsers = "a server runs an earlier version, which does not know users; upgrade all servers first"
-
 // Users returns the users with passwords, and those of the realm definition.
 func (a *Admin) Users(ctx context.Context) (*Users, error) {
-	r, err := ask(ctx, a.c.router, "list users", reads, rpc(perdurepb.AdminClient.ListUsers, &perdurepb.ListUsersRequest{}).ifTooOld(ErrInvalidArgument, noUsers))
+	r, err := ask(ctx, a.c.router, "list users", reads, rpc(perdurepb.AdminClient.ListUsers, &perdurepb.ListUsersRequest{}))
 	if err != nil {
 		return nil, err
 	}
@@ -115,9 +111,6 @@ type UserHash struct {
 // ExportUsers returns the hashes of all passwords.
 func (a *Admin) ExportUsers(ctx context.Context) ([]UserHash, error) {
 	r, err := ask(ctx, a.c.router, "export users", reads, rpc(perdurepb.AdminClient.ExportUsers, &perdurepb.ExportUsersRequest{}))
-	if errors.Is(err, errTooOld) { // its realm has no users yet
-		return nil, nil
-	}
 	if err != nil {
 		return nil, err
 	}

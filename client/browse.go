@@ -48,8 +48,7 @@ func OfDurable(name string) BrowseOption {
 }
 
 // Free leaves out the messages that subscribers hold at the moment. It needs OfDurable, and the leader of
-// the cluster. A new leader learns what a subscriber holds when that subscriber returns. With servers up to
-// 0.2.0, the error is ErrUnsupported.
+// the cluster. A new leader learns what a subscriber holds when that subscriber returns.
 func Free() BrowseOption {
 	return browseOption(func(c *browseConfig) { c.request.Free = true })
 }
@@ -126,7 +125,7 @@ func (m Stored) Stamp() time.Time {
 }
 
 // Postponed returns by how much the message's running delay ends after its DeliverAt. That is usually 0, but delays stand still
-// during an outage or a suspension. It is negative if the clocks were set back. Servers up to 0.4.0 always give 0.
+// during an outage or a suspension. It is negative if the clocks were set back.
 func (m Stored) Postponed() time.Duration {
 	if m.f == nil {
 		return 0
@@ -294,13 +293,10 @@ func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
 			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
 		}
-		if err == nil && b.request.Free && !l.opened.GetFree() {
-			return refusal(ErrUnsupported, errTooOld, "server %s runs an earlier version, which cannot leave out held messages; upgrade it", l.address)
-		}
-		return tooOld(err, ErrInternal, "server %s runs an earlier version, which cannot browse; upgrade it", l.address)
+		return err
 	})
 	if err != nil {
-		return nil, tooOldFor(b.request.Matcher, err, l.router.namer(ctx, l.address))
+		return nil, err
 	}
 	b.request.UntilId, b.request.Lineage = l.opened.GetLastId(), l.opened.GetLineage()
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())

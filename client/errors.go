@@ -34,8 +34,8 @@ var (
 	// does not accept the certificate of the other. It comes with ErrUnavailable.
 	ErrTLS = newSentinel("TLS", "the connection cannot be secured")
 
-	// ErrUnsupported means that all servers run earlier versions, which do not have the call.
-	ErrUnsupported = newSentinel("UNSUPPORTED", "the servers run an earlier version")
+	// ErrUnsupported means that the server does not have the call.
+	ErrUnsupported = newSentinel("UNSUPPORTED", "the server does not have the call")
 
 	// ErrNoReplier means that no durable wants a request, so no subscriber will receive it.
 	ErrNoReplier = newSentinel("NO_REPLIER", "no durable wants the request")
@@ -181,8 +181,7 @@ type Error struct {
 	// Deletes lists what a definition would delete, with its messages. It is set for
 	// WOULD_DELETE.
 	Deletes []Change
-	// KeyReused says that a CONFLICT concerns the publish key, and no condition. Servers up to
-	// 0.3.0 do not set it.
+	// KeyReused says that a CONFLICT concerns the publish key, and no condition.
 	KeyReused bool
 
 	wrapped error // of what the client refused itself, or nil
@@ -281,9 +280,6 @@ func errorOf(pb *perdurepb.Error) *Error {
 		Cause:        pb.Cause,
 		Durable:      pb.Durable,
 	}
-	if e.Cause == "" {
-		e.Cause, e.Durable = earlierCause(e.Reason, e.Message)
-	}
 	if pb.Leader.GetAddress() != "" {
 		e.Leader = &Leader{Server: pb.Leader.Server, Address: pb.Leader.Address}
 	}
@@ -332,7 +328,7 @@ func fromStatus(address string, err error) error {
 		code == codes.ResourceExhausted && strings.Contains(s.Message(), "larger than max"):
 		e.Reason = "INVALID_ARGUMENT"
 	case code == codes.Unimplemented:
-		e.Reason = "INTERNAL"
+		e.Reason, e.Message = "UNSUPPORTED", e.Message+"; check that this is a server of Perdure, and upgrade it"
 	default:
 		// An error without a reason comes from the connection, not from the server.
 		e.Reason, e.Retryable = "UNAVAILABLE", true
@@ -404,29 +400,4 @@ func unknown(cause error) error {
 		return cause
 	}
 	return errors.Join(ErrOutcomeUnknown, cause)
-}
-
-// errTooOld is the cause of the errors of tooOld. The router asks other servers before it gives up.
-var errTooOld = errors.New("client: the server runs an earlier version")
-
-// tooOldFor explains err if a server has refused a valid matcher with operators, which only an earlier version does.
-// It returns other errors unchanged. server names that server.
-func tooOldFor(matcher string, err error, server func() string) error {
-	if refusesMark(matcher, err) {
-		return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose durables have no rules of their own; "+
-			"upgrade all servers, and run perdure realm upgrade", server())
-	}
-	if !errors.Is(fromStatus("", err), ErrInvalidMatcher) || !message.UsesOperators(matcher) {
-		return err
-	}
-	return refusal(ErrUnsupported, errTooOld, "%s runs an earlier version, whose matchers have no lists, operators or subjects; upgrade all servers first", server())
-}
-
-// tooOld explains err with a reason and a text if it says that the server does not know the call. It
-// returns other errors unchanged.
-func tooOld(err, reason error, format string, args ...any) error {
-	if status.Code(err) != codes.Unimplemented {
-		return err
-	}
-	return refusal(reason, errTooOld, format, args...)
 }

@@ -57,7 +57,7 @@ func TestErrorsWithoutAReason(t *testing.T) {
 		{status.Error(codes.Unavailable, "refused"), ErrUnavailable, true},
 		{status.Error(codes.Internal, "RST_STREAM"), ErrUnavailable, true},
 		{errors.New("EOF"), ErrUnavailable, true},
-		{status.Error(codes.Unimplemented, "no method"), ErrInternal, false},
+		{status.Error(codes.Unimplemented, "no method"), ErrUnsupported, false},
 		{status.Error(codes.InvalidArgument, "no"), ErrInvalidArgument, false},
 		{status.Error(codes.DeadlineExceeded, "late"), context.DeadlineExceeded, true},
 		{status.Error(codes.Canceled, "stop"), context.Canceled, false},

@@ -100,7 +100,7 @@ func (m *membership) openLink(ctx context.Context, to *link) (*joinLink, error) 
 		for l.first == nil {
 			r, err := l.stream.Recv()
 			if err != nil {
-				return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no groups and locks; upgrade it", l.address)
+				return err
 			}
 			l.first = r.Place
 		}

@@ -62,10 +62,10 @@ func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysReques
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
 			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
 		}
-		return tooOldForKeys(err, l.address)
+		return err
 	})
 	if err != nil {
-		return nil, tooOldFor(request.Matcher, err, l.router.namer(ctx, l.address))
+		return nil, err
 	}
 	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
 	l.pause()
@@ -80,10 +80,6 @@ func (l *keysLink) next() (*perdurepb.WatchKeysResponse, error) {
 			return r, err
 		}
 	}
-}
-
-func tooOldForKeys(err error, address string) error {
-	return tooOld(err, ErrInternal, "server %s runs an earlier version, which has no last-value and map durables; upgrade it", address)
 }
 
 // keyEvent is what a follower tells the application.

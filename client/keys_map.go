@@ -113,7 +113,7 @@ func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapO
 	}
 	m.opened = r.GetOpened()
 	m.gets.m = m
-	m.seen.creates = !cfg.mustExist && r.GetLineage() != 0 // an earlier server would also create a deleted one
+	m.seen.creates = !cfg.mustExist
 	m.seen.existed.Store(m.opened)
 	m.seen.watched.Store(m.opened.GetLineage())
 	return m, nil
@@ -159,7 +159,7 @@ type readConfig struct {
 }
 
 // OmitAbove is for gateways, which take memory before they fetch. It makes Get and GetMany leave out each value that
-// may have more than so many bytes: see [Entry.Omitted]. Servers of 0.3.0 and earlier ignore it.
+// may have more than so many bytes: see [Entry.Omitted].
 func OmitAbove(bytes int) ReadOption { return omitAbove(max(bytes, 1)) }
 
 type omitAbove uint64
@@ -205,7 +205,7 @@ func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perd
 			p.silent()
 			return silence(address, proposalTimeout)
 		}
-		return l.reason(tooOldForKeys(err, address)) // another server may lead
+		return l.reason(err) // another server may lead
 	})
 }
 

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"io"
 	"iter"
-	"maps"
-	"slices"
 	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -130,10 +128,6 @@ func (r *ranging) openLink(ctx context.Context, to *link) (*keysLink, error) {
 		ask.DurableId, ask.Lineage, ask.UntilId = r.moment.GetDurableId(), r.moment.GetLineage(), r.moment.GetLastId()
 	}
 	l, err := watchKeys(ctx, to, ask)
-	if err == nil && r.continues && l.opened.GetDurableId() == 0 {
-		l.end()
-		err = refusal(ErrCompacted, nil, "server %s runs an earlier version, which cannot continue a range", l.address)
-	}
 	return l, r.again(ctx, err)
 }
 
@@ -150,8 +144,6 @@ func (r *ranging) again(ctx context.Context, err error) error {
 func (r *ranging) serve(l *keysLink) error {
 	defer l.end()
 	r.rest = nil
-	// Earlier servers send the keys in any order while they change, and then the changes.
-	ordered, found := l.opened.GetDurableId() != 0, map[string]*perdurepb.KeyedValue{}
 	for whole := false; !whole; {
 		frame, err := l.next()
 		if errors.Is(err, io.EOF) {
@@ -161,23 +153,11 @@ func (r *ranging) serve(l *keysLink) error {
 			return r.again(l.ctx, l.reason(err))
 		}
 		for _, v := range frame.GetValues() {
-			switch {
-			case ordered:
-				if err := r.pass(l, v, !r.buffered && !frame.GetPresent()); err != nil {
-					return err
-				}
-			case v.GetDeleted():
-				delete(found, v.GetKey())
-			case v.GetKey() >= r.from && found[v.GetKey()].GetId() < v.GetId():
-				found[v.GetKey()] = v
+			if err := r.pass(l, v, !r.buffered && !frame.GetPresent()); err != nil {
+				return err
 			}
 		}
 		whole = frame.GetPresent()
-	}
-	for _, key := range slices.Sorted(maps.Keys(found)) {
-		if err := r.pass(l, found[key], false); err != nil {
-			return err
-		}
 	}
 	if r.passed.count < r.yielded.count {
 		return r.changed()

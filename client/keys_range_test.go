@@ -19,14 +19,13 @@ type rangeServer struct {
 	keys    string // each is a letter with the digit of its id
 	breaks  int    // after so many keys; 0 is never
 	resumes bool   // it has the moment of the previous stream
-	old     bool   // it knows no order
 	lineage uint64
 }
 
 func (s rangeServer) serve(r *perdurepb.WatchKeysRequest, stream grpc.ServerStream) error {
 	keys, opened := strings.Fields(s.keys), &perdurepb.KeysOpened{Lineage: s.lineage, HeartbeatMs: heartbeatMillis, TimeoutMs: timeoutMillis}
 	switch {
-	case s.old || !r.Ordered:
+	case !r.Ordered:
 		slices.Reverse(keys)
 	case r.DurableId != 0 && !s.resumes:
 		return refuse(perdurepb.Reason_REASON_COMPACTED, "")
@@ -59,12 +58,10 @@ func TestRangeNeverMixesTwoMoments(t *testing.T) {
 		"all are deleted":                        {servers: []rangeServer{first, {}}, want: "a1 b2 outdated"},
 		"the store is restored":                  {servers: []rangeServer{first, {keys: first.keys, lineage: 9}}, want: "a1 b2 outdated"},
 		"a break while keys are seen":            {servers: []rangeServer{first, {}, {keys: "a1 b5 c6", breaks: 1}, {keys: "a1 b5 c6"}}, want: "a1 b2 outdated"},
-		"an old server takes over":               {servers: []rangeServer{first, {keys: "a1 b2 c5", old: true}}, want: "a1 b2 c5"},
 		"only later keys of a long range change": {servers: []rangeServer{{keys: early + "a1 b2 c3", breaks: 18}, {keys: early + "a5 c6"}}, want: early + "a5 c6"},
 		"buffered":                               {servers: []rangeServer{first, {keys: "a5 d6"}}, opts: []client.ReadOption{client.Buffered()}, want: "a5 d6"},
 		"a page":                                 {servers: []rangeServer{{keys: first.keys, breaks: 1}, {keys: first.keys, resumes: true}}, opts: page, want: "b2 c3"},
 		"a page of some bytes":                   {servers: []rangeServer{first, {keys: first.keys, resumes: true}}, opts: []client.ReadOption{client.MaxValueBytes(5)}, want: "a1 b2 c3"},
-		"a page of an old server":                {servers: []rangeServer{{keys: first.keys, old: true}}, opts: page, want: "b2 c3"},
 	} {
 		inWorld(t, func(t *testing.T, w *world) {
 			streams := 0

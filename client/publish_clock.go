@@ -4,14 +4,12 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/message"
 )
 
 // clusterClock is the time of a cluster, as a server has told it. It does not depend on the clock
-// of this computer, which may be wrong or be set meanwhile. It is behind by the time that the answer
-// took, so delays use it only with servers that do not answer requests for the time.
+// of this computer, which may be wrong or be set meanwhile. It is behind by the time that the answer took.
 type clusterClock struct {
-	told  int64     // ns since 1970; 0 if the server is of an earlier version
+	told  int64     // ns since 1970; 0 until a server has told it
 	heard time.Time // when; it has a monotonic reading
 }
 
@@ -26,11 +24,6 @@ func (c *clusterClock) now() time.Time {
 		return time.Now()
 	}
 	return time.Unix(0, c.told).Add(time.Since(c.heard))
-}
-
-// controls reports whether a message of the batch has a time to live, a time of delivery or a key.
-func (b *batch) controls() bool {
-	return !b.transaction && len(b.data) > 1 && message.Flags(b.data[1])&message.FlagControl != 0
 }
 
 // extend gives the application more time for a delivery.

@@ -29,7 +29,7 @@ type Receipt struct {
 	// false if the endpoint confirms nothing, because then it is unknown.
 	Interested bool
 	// Unwanted says that the store has dropped this message, because no durable wants it. It is false if that
-	// is unknown. Servers of 0.3.0, and the repeat of a transaction, tell it only if nothing is Interested.
+	// is unknown. The repeat of a transaction tells it only if nothing is Interested.
 	Unwanted bool
 	// Durability is that of the store's cluster.
 	Durability Durability
@@ -106,7 +106,7 @@ type batch struct {
 	keyed       bool     // which has a publish key
 	outlived    bool     // that key, when it was last handed to a stream
 	posts       []uint64 // the first id of each of them, when done is closed
-	stores      []string // and the store of each, unless the server runs an earlier version
+	stores      []string // and the store of each
 
 	told    wakeUp        // wakes the call of Publish that has begun the batch; nil if none has
 	done    chan struct{} // nil as long as only that call waits; see share

@@ -12,7 +12,7 @@ const (
 	// MaxPublishKeyLen is the longest publish key, in bytes.
 	MaxPublishKeyLen = 256
 	// PublishKeyWindow is how long a store remembers a publish key. The time runs only while the cluster has a leader
-	// and is not suspended. Below level 2, up to a minute of each outage counts.
+	// and is not suspended.
 	PublishKeyWindow = 10 * time.Minute
 
 	// keyedLife is how long a publisher sends a batch with a publish key. Later the store may have forgotten a repeat of it.
@@ -28,7 +28,7 @@ const (
 //
 // A store remembers at most 1,000,000 keys, and then counts as full for new ones. Many goroutines may call
 // PublishOnce at once, and a refusal concerns only its own call. An endpoint that confirms nothing confirms these
-// messages all the same. If the leader runs an earlier version, the error is ErrUnsupported.
+// messages all the same.
 func (p *Publisher) PublishOnce(ctx context.Context, key string, ms ...*message.Message) ([]Receipt, error) {
 	if err := checkPublishKey(key); err != nil {
 		return nil, err
@@ -65,12 +65,9 @@ func checkPublishKey(key string) error {
 	return nil
 }
 
-// withheld is sent in place of a transaction with a publish key if the server would ignore the key. Every
-// version refuses it, so the session continues as after any other refusal.
+// withheld is sent in place of a transaction with a publish key if that key may have expired.
+// The server refuses it, so the session continues as after any other refusal.
 var withheld = []byte{0}
-
-// withholds reports whether the server must not get the content of b.
-func (l *publishLink) withholds(b *batch) bool { return b.keyed && !l.opened.PublishKeys }
 
 // outlived reports whether the key of a batch may have expired. The wall clock counts too, because the machine may have slept.
 // The store answers a sequence that it has without storing it again.
@@ -84,8 +81,4 @@ func errOutlived(b *batch) error {
 		return unknown(err)
 	}
 	return err
-}
-
-func errNoPublishKeys(address string) *Error {
-	return refusal(ErrUnsupported, nil, "server %s leads the store and runs an earlier version, which knows no publish keys; nothing was stored; upgrade all servers first", address)
 }

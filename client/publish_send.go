@@ -63,7 +63,7 @@ func (p *Publisher) sendNext(l *publishLink) {
 		p.settle(p.mu.win.pop(), Receipt{}, errLostSession)
 		return
 	}
-	if p.mu.win.needsTime() && l.opened.AnswersTime {
+	if p.mu.win.needsTime() {
 		if !l.asking {
 			p.askTime(l)
 		}
@@ -82,7 +82,8 @@ func (p *Publisher) sendNext(l *publishLink) {
 		p.mu.unheard.add(sequence, b.count)
 	}
 	l.request.Sequence, l.request.Attempt, l.request.Batch = sequence, attempt, b.data
-	if l.request.Transaction, b.outlived = b.transaction, l.outlived(b, sequence); l.withholds(b) || b.outlived {
+	l.request.Transaction, b.outlived = b.transaction, l.outlived(b, sequence)
+	if b.outlived {
 		l.request.Batch = withheld
 	}
 	l.owe()
@@ -281,14 +282,10 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 			return err // not this server, or not now: find the leader again
 		}
 		w.reject()
-		if l.withholds(w.batches[0]) {
-			err = errNoPublishKeys(l.address)
-		} else if b := w.batches[0]; b.outlived {
+		if b := w.batches[0]; b.outlived {
 			p.settle(w.pop(), Receipt{}, errOutlived(b))
 			p.broken(errOutlived(b))
 			return nil
-		} else if !l.opened.Transactions && w.batches[0].controls() {
-			err.Message = "server " + l.address + " leads the store and runs an earlier version, which knows no time to live, delivery time or key; upgrade all servers first"
 		}
 	}
 	p.settle(w.pop(), Receipt{}, err)

@@ -44,13 +44,11 @@ func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message)
 	} else {
 		tx.Publish(endpoint, m)
 	}
-	switch receipts, alone := tx.Commit(ctx); {
-	case alone == nil:
-		return receipts[0], nil
-	case !errors.Is(alone, ErrUnsupported):
-		err = alone
+	receipts, err := tx.Commit(ctx)
+	if err != nil {
+		return Receipt{}, err
 	}
-	return Receipt{}, err
+	return receipts[0], nil
 }
 
 // mayBeOfOthers reports whether a store may have refused a message only for the batch in which it was.

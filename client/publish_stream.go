@@ -121,12 +121,6 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 			}
 			l.opened = response.Opened
 		}
-		if p.cfg.mustBeWanted && !l.opened.MustBeWanted {
-			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which drops unwanted messages; upgrade all servers first", l.address)
-		}
-		if p.cfg.nonpersistent && !l.opened.Nonpersistent {
-			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which would store the messages", l.address)
-		}
 		return nil
 	})
 	switch {
@@ -155,7 +149,7 @@ func (p *Publisher) finish(ctx context.Context) error {
 	if !p.bound() && !p.mu.named {
 		ctx, cancel := context.WithTimeout(ctx, closeGrace)
 		defer cancel()
-		_ = p.hangUp(ctx, func(l *publishLink) bool { return l.opened.Closes && l.opened.Session != 0 }, (*publishLink).closeSession)
+		_ = p.hangUp(ctx, func(l *publishLink) bool { return l.opened.Session != 0 }, (*publishLink).closeSession)
 	}
 	return p.mu.cut
 }

@@ -19,8 +19,6 @@ import (
 //
 // A repeat cannot renew the time to live of the request. So that time is PublishKeyWindow, unless m has a shorter one.
 // Each call has a stream of its own, and costs more than Request.
-//
-// Below level 2 of the realm, only the first call can get the reply.
 func (c *Client) RequestOnce(ctx context.Context, key, endpoint string, m *message.Message) (message.Message, error) {
 	if err := checkPublishKey(key); err != nil {
 		return message.Message{}, err
@@ -53,7 +51,7 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 	if s.bySubject {
 		to.subject = m.Subject()
 	}
-	// The checksum leaves the address out, because an earlier server gives each call another one.
+	// The checksum leaves the address out, as in release 0.6, whose clients may repeat the request.
 	plain := s.c.TxOnce(s.publishKey).postTo(to, addressed(m, nil, 0))
 	if plain.err != nil {
 		return reply, plain.err

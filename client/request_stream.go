@@ -170,7 +170,7 @@ func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error
 		if why := l.opened.GetUnsupported(); why != "" {
 			return refusal(ErrUnsupported, nil, "%s", why)
 		}
-		return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no requests and replies; upgrade it", l.address)
+		return err
 	})
 	if err != nil {
 		return nil, err

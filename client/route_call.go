@@ -29,30 +29,6 @@ func (call adminCall[R]) within(d time.Duration) adminCall[R] {
 	}
 }
 
-// ifTooOld sets the error for a server that does not know the call.
-func (call adminCall[R]) ifTooOld(reason error, text string) adminCall[R] {
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		answer, err := call(ctx, admin)
-		return answer, tooOld(err, reason, "%s", text)
-	}
-}
-
-// namingTooOld gives the usual error to a server that does not know the call.
-func (call adminCall[R]) namingTooOld() adminCall[R] {
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		answer, err := call(ctx, admin)
-		return answer, lacksCall(err, namerOf(ctx, admin, "the server"), "cannot do this")
-	}
-}
-
-// withMatcher sets the error for a server that does not know the operators of a matcher.
-func (call adminCall[R]) withMatcher(matcher string) adminCall[R] {
-	return func(ctx context.Context, admin perdurepb.AdminClient) (R, error) {
-		answer, err := call(ctx, admin)
-		return answer, tooOldFor(matcher, err, namerOf(ctx, admin, "the leader"))
-	}
-}
-
 // effect says whether a call changes the realm and may be repeated. It decides
 // which error to return when no answer came.
 type effect uint8
@@ -67,16 +43,12 @@ const (
 // ask calls one server after the other until one gives a definite answer. It
 // follows hints to the leader at once. If no answer came to a change that may have
 // been carried out, it returns ErrOutcomeUnknown.
-//
-// One server that knows the call is enough. If all are too old, the error is ErrUnsupported, unless
-// ifTooOld has given the call another one.
 func ask[R any](ctx context.Context, r *router, what string, does effect, call adminCall[R]) (R, error) {
 	return askWith(ctx, r, what, does, retryFor(r.cfg.retry), call)
 }
 
 // askWith is ask for long calls, which move the start of the retry duration while they make progress.
 func askWith[R any](ctx context.Context, r *router, what string, does effect, tries *retries, call adminCall[R]) (R, error) {
-	call = call.namingTooOld()
 	r.orient(ctx)
 	var none R
 	servers := func() []string {
@@ -86,7 +58,6 @@ func askWith[R any](ctx context.Context, r *router, what string, does effect, tr
 		return r.inOrder()
 	}
 	doubtful := false
-	old := 0         // answers of servers that are too old
 	var before error // the error of the last round
 	var failed faults
 	fail := func(err error) (R, error) {
@@ -113,10 +84,6 @@ func askWith[R any](ctx context.Context, r *router, what string, does effect, tr
 			if err == nil {
 				r.prefer(address)
 				return answer, nil
-			}
-			if e := (*Error)(nil); errors.Is(err, errTooOld) && errors.As(err, &e) {
-				old++
-				e.Retryable = old < len(r.servers)
 			}
 			if does != reads && sent && (ctx.Err() != nil || errors.Is(err, ErrUnavailable) || errors.Is(err, ErrOutcomeUnknown)) {
 				doubtful = true

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,13 +93,9 @@ func (s seeking) seek(ctx context.Context, try func(ctx context.Context, address
 // round tries the hint first, and then the servers that an answer names, the leader
 // before the others. It follows a hint in an answer at once. It returns nil, a
 // permanent error, or the most informative of the other errors.
-//
-// A server that is too old is a permanent error only if it leads, or if all servers are too old.
 func (s seeking) round(ctx context.Context, try func(context.Context, string) error) error {
 	var queue, tried []string
 	var trouble error
-	var leader string
-	old := map[string]error{} // by address
 	if s.hint != "" {
 		queue = append(queue, s.hint)
 	}
@@ -108,7 +103,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 	for {
 		if len(queue) == 0 {
 			if resolved {
-				return cmp.Or(old[leader], trouble, old[tried[0]])
+				return trouble
 			}
 			resolved = true
 			route, by, err := s.router.resolve(ctx, s.endpoint)
@@ -120,7 +115,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 			if err != nil {
 				return err
 			}
-			queue, leader = addressesOf(route), route.GetLeader().GetAddress()
+			queue = addressesOf(route)
 			if s.member {
 				queue = s.router.nearFirst(queue)
 			}
@@ -148,10 +143,6 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 		if errors.As(err, &e) && (s.lagging(err) || s.resumes && errors.Is(err, ErrInternal)) {
 			e.Retryable = true
 		}
-		if !isRetryable(err) && errors.Is(err, errTooOld) {
-			old[address] = err
-			continue
-		}
 		if !isRetryable(err) || errors.Is(err, ErrSuspended) {
 			return err // only the leader says that it is suspended
 		}
@@ -159,7 +150,7 @@ func (s seeking) round(ctx context.Context, try func(context.Context, string) er
 			trouble = err
 		}
 		if hint := leaderHint(err); hint != "" {
-			queue, leader = slices.Insert(queue, 0, hint), cmp.Or(leader, hint) // a server outside the cluster resolves without a leader
+			queue = slices.Insert(queue, 0, hint)
 		}
 	}
 }

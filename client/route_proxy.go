@@ -10,10 +10,8 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/metadata"
-	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 )
@@ -52,7 +50,6 @@ func ParseProxy(name string) (Proxy, error) {
 
 // WithProxy sets when another server relays the calls of this client. Relayed calls have the
 // same guarantees as direct ones, and cost the relaying server bandwidth and processor time.
-// Servers of earlier versions do not relay.
 func WithProxy(p Proxy) Option {
 	return clientOption(func(c *clientConfig) { c.proxy = p })
 }
@@ -200,10 +197,7 @@ func (r *router) relayTo(ctx context.Context, address string, among []string) (*
 				return
 			}
 			reach, err := perdurepb.NewRelayClient(cc).Reach(ctx, &perdurepb.ReachRequest{Address: address})
-			switch {
-			case status.Code(err) == codes.Unimplemented:
-				err = errors.New("it runs an earlier version, which does not relay")
-			case err == nil && !reach.Reached:
+			if err == nil && !reach.Reached {
 				err = errors.New(reach.Problem)
 			}
 			answers <- answer{cc, reach.GetItself(), fromStatus(a, err)}

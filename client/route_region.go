@@ -46,7 +46,7 @@ func (r *router) locate(servers []*perdurepb.Leader) {
 	for _, s := range servers {
 		at := slices.Index(r.mu.near, s.GetAddress())
 		switch {
-		case s.GetAddress() == "", s.GetRegion() == "": // an earlier version does not tell the region
+		case s.GetAddress() == "", s.GetRegion() == "": // the answer does not tell
 		case at < 0 && s.GetRegion() == r.cfg.region:
 			r.mu.near = append(r.mu.near, s.GetAddress())
 		case at >= 0 && s.GetRegion() != r.cfg.region:

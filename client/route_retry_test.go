@@ -37,7 +37,7 @@ func wantFinal(t *testing.T, err error, reason perdurepb.Reason) {
 
 // A stream that opens, and then always fails by a fault of the server, ends although the client retries for ever.
 func TestStreamsEndAtLastingFaults(t *testing.T) {
-	for _, reason := range []perdurepb.Reason{perdurepb.Reason_REASON_CORRUPT, perdurepb.Reason_REASON_INTERNAL, perdurepb.Reason_REASON_MAY_HAVE_FORGOTTEN} {
+	for _, reason := range []perdurepb.Reason{perdurepb.Reason_REASON_CORRUPT, perdurepb.Reason_REASON_INTERNAL} {
 		for _, name := range []string{"subscription", "take", "watch", "browse"} {
 			t.Run(reason.String()+"/"+name, func(t *testing.T) {
 				inStreamRig(t, streamKinds()[name], func(r *streamRig) {

@@ -86,10 +86,9 @@ func (s *resumable[L]) run() error {
 		case !mayResume(err), s.retry == RetryNever && s.policy == resumeIfRetrying:
 			return err
 		}
-		// Each opening restarts the retry duration, so only these end a stream that always fails at the same message. Servers
-		// up to 0.3.0 report a damaged message as MAY_HAVE_FORGOTTEN; a fenced replica would not have opened the stream.
+		// Each opening restarts the retry duration, so only these end a stream that always fails at the same message.
 		soon := time.Since(s.began) < faultPatience
-		if err := s.faulty.last(err, soon && (isFault(err) || errors.Is(err, ErrMayHaveForgotten))); err != nil {
+		if err := s.faulty.last(err, soon && isFault(err)); err != nil {
 			return err
 		}
 		if retry := s.after(err).retry; s.busy.lasts(soon && errors.Is(err, ErrOverloaded) && retry != RetryForever, retry) {

@@ -1,7 +1,6 @@
 package client_test
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"iter"
@@ -26,7 +25,6 @@ type streamKind struct {
 	method string
 	opened proto.Message                               // the first frame of a server
 	use    func(context.Context, *client.Client) error // until it ends
-	tooOld error                                       // for a server without the method; nil if all servers have it
 
 	anyServer bool // it does not need the leader
 	always    bool // it resumes with RetryNever
@@ -60,10 +58,10 @@ func streamKinds() map[string]streamKind {
 			},
 		},
 		"subscription": {method: "Subscribe", opened: subscribed, use: receive()},
-		"standby":      {method: "SubscribeInTurn", opened: subscribed, use: receive(client.Standby()), tooOld: client.ErrUnsupported},
-		"last values":  {method: "WatchKeys", opened: keys, use: receive(client.LastValue()), tooOld: client.ErrInternal},
+		"standby":      {method: "SubscribeInTurn", opened: subscribed, use: receive(client.Standby())},
+		"last values":  {method: "WatchKeys", opened: keys, use: receive(client.LastValue())},
 		"group": {
-			method: "Join", always: true, tooOld: client.ErrUnsupported,
+			method: "Join", always: true,
 			opened: &perdurepb.JoinResponse{Place: &perdurepb.Place{Ordinal: 2, LeaseMs: timeoutMillis}},
 			use: func(ctx context.Context, c *client.Client) error {
 				g, err := c.Group(ctx, "flights", "crew")
@@ -74,21 +72,21 @@ func streamKinds() map[string]streamKind {
 			},
 		},
 		"request": {
-			method: "Inbox", always: true, tooOld: client.ErrUnsupported, opened: &perdurepb.RepliesResponse{},
+			method: "Inbox", always: true, opened: &perdurepb.RepliesResponse{},
 			use: func(ctx context.Context, c *client.Client) error {
 				_, err := c.Request(ctx, "flights", text("question"))
 				return err
 			},
 		},
 		"take": {
-			method: "Take", always: true, doubts: true, tooOld: client.ErrUnsupported, opened: &perdurepb.TakeResponse{Opened: &perdurepb.TakeOpened{Lineage: 1}},
+			method: "Take", always: true, doubts: true, opened: &perdurepb.TakeResponse{Opened: &perdurepb.TakeOpened{Lineage: 1}},
 			use: func(ctx context.Context, c *client.Client) error {
 				_, err := c.Take(ctx, "flights", "audit", client.TakeOptions{Wait: time.Hour})
 				return err
 			},
 		},
 		"watch": {
-			method: "WatchKeys", opened: keys, tooOld: client.ErrInternal,
+			method: "WatchKeys", opened: keys,
 			use: func(ctx context.Context, c *client.Client) error {
 				m, err := c.Map(ctx, "flights", "table")
 				if err != nil {
@@ -98,7 +96,7 @@ func streamKinds() map[string]streamKind {
 			},
 		},
 		"range": {
-			method: "WatchKeys", opened: keys, tooOld: client.ErrInternal,
+			method: "WatchKeys", opened: keys,
 			use: func(ctx context.Context, c *client.Client) error {
 				m, err := c.Map(ctx, "flights", "table")
 				if err != nil {
@@ -108,14 +106,14 @@ func streamKinds() map[string]streamKind {
 			},
 		},
 		"table": {
-			method: "WatchKeys", opened: keys, tooOld: client.ErrInternal,
+			method: "WatchKeys", opened: keys,
 			use: func(ctx context.Context, c *client.Client) error {
 				_, err := c.Table(ctx, "flights", client.OfLastValues("table"))
 				return err
 			},
 		},
 		"browse": {
-			method: "Browse", anyServer: true, tooOld: client.ErrInternal,
+			method: "Browse", anyServer: true,
 			opened: &perdurepb.BrowseResponse{Opened: &perdurepb.BrowseOpened{Lineage: 1}},
 			use:    func(ctx context.Context, c *client.Client) error { return firstError(c.Browse(ctx, "flights")) },
 		},
@@ -348,37 +346,10 @@ func TestStreamsResumeAlike(t *testing.T) {
 				r.wantEnd(client.ErrNotLeader)
 			}
 		},
-		"all servers are too old": func(r *streamRig) {
+		"no server has the method": func(r *streamRig) {
 			r.w.with(func() { r.old = all })
 			r.connect().begin()
-			r.wantEnd(cmp.Or(r.tooOld, client.ErrInternal))
-		},
-		"the leader is too old": func(r *streamRig) {
-			r.w.with(func() { r.old = []string{"s1"} })
-			if r.connect().begin(); r.anyServer {
-				r.wantOpen("s2", "s3")
-			} else {
-				r.wantEnd(cmp.Or(r.tooOld, client.ErrInternal))
-			}
-		},
-		"the leader is too old, and only followers name it": func(r *streamRig) {
-			r.w.with(func() { r.old, r.w.outside = []string{"s1"}, true })
-			if r.connect().begin(); r.anyServer {
-				r.wantOpen("s2", "s3")
-			} else {
-				r.wantEnd(cmp.Or(r.tooOld, client.ErrInternal))
-			}
-		},
-		"a follower is too old while the leader is busy": func(r *streamRig) {
-			r.w.with(func() {
-				if r.tooOld != nil {
-					r.old = []string{"s3"}
-				}
-			})
-			r.refuse(noLeader)
-			r.connect().begin()
-			r.refuse(0)
-			r.wantOpen("s1", "s2")
+			r.wantEnd(client.ErrUnsupported)
 		},
 		"the client closes while no server answers": func(r *streamRig) {
 			r.connect()

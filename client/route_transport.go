@@ -31,7 +31,7 @@ const (
 	noLeanVariable = "PERDURE_NO_LEAN_TRANSPORT"
 )
 
-// WithoutLeanTransport makes the client use grpc-go for its connections, as releases up to 0.3.0 did. Servers then do
+// WithoutLeanTransport makes the client use grpc-go for its connections. Servers then do
 // so too. Both transports send gRPC, but grpc-go needs more processor time for each message. The environment variable
 // PERDURE_NO_LEAN_TRANSPORT=true has the same effect on all clients of a program.
 func WithoutLeanTransport() Option {

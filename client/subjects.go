@@ -101,7 +101,7 @@ func (c *Client) resolveSubjects(ctx context.Context, subjects []string, turn in
 				return nil, err
 			}
 			answer, err := perdurepb.NewMessagesClient(&path{cc, cc}).ResolveSubjects(ctx, request)
-			return answer, fromCall(ctx, address, lacksCall(err, r.namer(ctx, address), "knows no subjects"))
+			return answer, fromCall(ctx, address, err)
 		})
 		if err == nil {
 			return answer, nil

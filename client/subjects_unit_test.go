@@ -2,9 +2,7 @@ package client_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -89,36 +87,5 @@ func TestPublishToAsksAnotherServerAfterARefusal(t *testing.T) {
 		defer closeAll(t, c)
 		must[client.Receipt](t)(c.PublishTo(t.Context(), "flights.LAS", text("a")))
 		wantStored(t, w, []string{"a"})
-	})
-}
-
-func TestSubjectsAtEarlierServers(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		w.onSub = func(*perdurepb.SubscribeOpen) error { return refuse(perdurepb.Reason_REASON_INVALID_MATCHER, "") }
-		c := w.connect()
-		defer closeAll(t, c)
-		ctx := t.Context()
-		_, published := c.PublishTo(ctx, "flights.LAS", text("a"))
-		_, committed := c.Tx().PublishTo("flights.LAS", text("a")).Commit(ctx)
-		_, resolved := c.SubscribeTo(ctx, "flights.*")
-		_, matched := c.Subscribe(ctx, "flights", client.Subjects("flights.*"))
-		_, created := c.Admin().EnsureEndpoint(ctx, client.Endpoint{Name: "flights", Subjects: []string{"flights.>"}})
-		for i, err := range []error{published, committed, resolved, matched, created} {
-			if !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), "server s") {
-				t.Errorf("call %d: %v", i+1, err)
-			}
-		}
-
-		_, wildcard := c.PublishTo(ctx, "flights.*", text("a"))
-		_, none := c.PublishTo(ctx, "flights", nil)
-		_, empty := c.Subscribe(ctx, "flights", client.Subjects())
-		_, wrong := c.SubscribeTo(ctx, "flights.>.SFO")
-		_, bare := must[*client.Publisher](t)(c.Publisher(ctx, "flights", client.BySubject())).Publish(ctx, text("a"))
-		for i, err := range []error{wildcard, none, empty, wrong, bare} {
-			if !errors.Is(err, client.ErrInvalidArgument) {
-				t.Errorf("wrong call %d: %v", i+1, err)
-			}
-		}
-		wantStored(t, w, nil)
 	})
 }

@@ -102,7 +102,7 @@ func FuzzDelivery(f *testing.F) {
 			}
 			last = d.ID()
 			d.DeliveryCount()
-			d.EndedDeliveries()
+			d.FailedDeliveries()
 			d.Body()
 			if _, err := d.Message(); err != nil {
 				continue

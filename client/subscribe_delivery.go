@@ -89,11 +89,6 @@ func (d Delivery) LostDeliveries() int {
 	return lost
 }
 
-// EndedDeliveries is an alias of FailedDeliveries.
-//
-// Deprecated: Use FailedDeliveries.
-func (d Delivery) EndedDeliveries() int { return d.FailedDeliveries() }
-
 // countsOf returns how many deliveries of the message at a position have failed, and how many more
 // are possible. counted has the positions with counts, ascending.
 func countsOf(counted, ended, possible []uint32, pos int) (failed, maybe int) {
@@ -205,7 +200,7 @@ func (d Delivery) NackAfter(delay time.Duration) error {
 
 // Release gives the message back, as Nack does, but not as a failed delivery: it counts for no
 // limit on deliveries, and waits for no back-off. Use it if the subscriber cannot begin with the
-// message now. Servers of earlier versions count it as Nack.
+// message now.
 func (d Delivery) Release() error { return d.release(false) }
 
 // Interrupt is Release for a message that the program may have begun, for example when it stops.

@@ -202,7 +202,7 @@ func TestSubscribeRefusals(t *testing.T) {
 			perdurepb.Reason_REASON_ALREADY_SUBSCRIBED: client.ErrAlreadySubscribed,
 		} {
 			w.with(func() { w.onSub = func(*perdurepb.SubscribeOpen) error { return refuse(reason, "") } })
-			if _, err := c.Subscribe(t.Context(), "flights"); !errors.Is(err, want) {
+			if _, err := c.Subscribe(t.Context(), "flights", client.Shared()); !errors.Is(err, want) {
 				t.Errorf("%v: %v", reason, err)
 			}
 		}

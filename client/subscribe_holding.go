@@ -24,7 +24,7 @@ const (
 
 // KeepOrder puts the order of a shared durable before its pace, while this subscription is open. After a change of leader, no message
 // then passes those that an absent subscriber may hold. That can stop the durable for client_timeout. A lone subscriber needs no
-// such option; use it if several take turns. Servers of earlier releases ignore it.
+// such option; use it if several take turns.
 func KeepOrder() SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.keepOrder = true })
 }

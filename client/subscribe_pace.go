@@ -30,7 +30,7 @@ type pacing struct {
 // mayPace reports whether nobody has chosen a prefetch. The caller holds the lock.
 func (s *Subscription) mayPace(o *perdurepb.SubscribeOpened) bool {
 	chosen := s.cfg.prefetch != 0 || s.cfg.steered() || s.mu.raised != 0 || o.CreditMessages != defaultSharedPrefetch
-	return !chosen && !s.mu.steer.pace.never && o.Kind == perdurepb.Kind_KIND_SHARED && o.Steers
+	return !chosen && !s.mu.steer.pace.never && o.Kind == perdurepb.Kind_KIND_SHARED
 }
 
 // addWorkers counts the workers of a Consume that begins, or that ends if n is negative. It reports whether they set the prefetch.

@@ -78,7 +78,7 @@ func checkPoolLimit(messages int) error {
 
 // InPool makes a subscription of a standard or shared durable share the limit of a pool. One leader must serve the whole pool. So
 // Subscribe returns ErrInvalidArgument for a store of another cluster or storage class than the pool's other subscriptions have. If
-// their stores move apart later, one side ends with that error. A server of an earlier release gives ErrUnsupported.
+// their stores move apart later, one side ends with that error.
 func InPool(p *Pool) SubscribeOption {
 	return subscribeOption(func(c *subscribeConfig) { c.pool, c.pooled = p, true })
 }
@@ -164,7 +164,7 @@ func (p *Pool) leave(s *Subscription) {
 // checkPool refuses a stream at another leader than that of the pool. Neither leader would hand out anything.
 func (s *Subscription) checkPool(l *subscribeLink) error {
 	p, resumes := s.cfg.pool, s.opened() != nil
-	if p == nil || !l.opened.Steers {
+	if p == nil {
 		return nil
 	}
 	p.mu.Lock()

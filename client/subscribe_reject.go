@@ -17,8 +17,7 @@ var rejected = func() *syncAck {
 //
 // The reason may be any text; the first 1024 bytes are kept. Like Nack, Reject does not wait. If the
 // leader is lost before it has moved the message, the message may be delivered
-// again. Reject returns ErrUnsupported if a server of the cluster runs an earlier version; then use
-// Nack or Ack.
+// again.
 //
 // If the message is a request, its caller gets ErrRejected with the reason, unless Shed came first.
 func (d Delivery) Reject(reason string) error {

@@ -34,8 +34,9 @@ func (s *Subscription) settle(d Delivery, back *nack) error {
 	if s.mu.endErr != nil {
 		return s.mu.endErr
 	}
-	if back != nil && back.reject && !s.mu.opened.Rejects {
-		return refusal(ErrUnsupported, nil, "message %v is not rejected: a server of its cluster runs an earlier version; upgrade all servers first, or give the message back with Nack", d.id)
+	if back != nil && back.reject && !s.mu.opened.Rejects { // only from release 0.6
+		return refusal(ErrUnsupported, nil,
+			"message %v is not rejected: its leader has not heard from all servers of the cluster; start them, or give the message back with Nack", d.id)
 	}
 	stands := back != nil && d.stands()
 	if !s.take(d, back == nil) {

@@ -540,26 +540,6 @@ func TestLimitsThatAreRefused(t *testing.T) {
 	})
 }
 
-// The fake servers know nothing of limits, like those of earlier releases.
-func TestEarlierServersRefuseLimits(t *testing.T) {
-	inWorld(t, func(t *testing.T, w *world) {
-		c := w.connect()
-		defer closeAll(t, c)
-		r := steerRig{room: room{t, t.Context(), c}}
-		_, paused := c.Subscribe(r.ctx, "flights", client.NoPrefetch())
-		_, pooled := c.Subscribe(r.ctx, "flights", client.InPool(r.pool(1)))
-		s, err := c.Subscribe(r.ctx, "flights")
-		r.check(err)
-		_, _, now := s.ReceiveNow(r.ctx)
-		for i, err := range []error{paused, pooled, now, s.SetPrefetch(r.ctx, 1)} {
-			if !errors.Is(err, client.ErrUnsupported) {
-				t.Errorf("call %d: %v", i, err)
-			}
-		}
-		r.check(s.Err())
-	})
-}
-
 // wantExpiredLetters checks that n messages of brief become dead letters soon, without a failed delivery.
 func (r steerRig) wantExpiredLetters(n uint64) {
 	r.t.Helper()

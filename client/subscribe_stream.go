@@ -121,7 +121,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 
 // openLink opens a stream at one server.
 func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, error) {
-	open, address := s.open(), to.address
+	open := s.open()
 	l := &subscribeLink{link: to, idle: open.Idle, wake: rest.NewAlarm(), prefetch: newPrefetch()}
 	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		subscribe := messages.Subscribe
@@ -134,9 +134,6 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		_ = l.stream.Send(&perdurepb.SubscribeRequest{Open: open}) // Recv has the reason if it fails
 		for l.opened == nil {
 			response, err := l.stream.Recv()
-			if open.Turn != nil {
-				err = tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no standby subscribers and groups; upgrade it", address)
-			}
 			if err != nil {
 				return err
 			}
@@ -144,12 +141,6 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 				return errorOf(response.Error)
 			}
 			l.opened = response.Opened
-		}
-		if s.cfg.noLocal && !l.opened.NoLocal {
-			return refusal(ErrUnsupported, nil, "server %s runs an earlier version, which does not know NoLocal", address)
-		}
-		if s.cfg.mustExist && l.opened.Created {
-			return refusal(ErrNoSuchDurable, ErrUnsupported, "durable %s did not exist; server %s runs an earlier version, which does not know MustExist and has created it", l.opened.Durable, address)
 		}
 		if err := s.checkTerm(l); err != nil {
 			return err
@@ -160,9 +151,8 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 		err = notItsTurn(err)
 	}
 	if err != nil {
-		return nil, tooOldFor(open.Matcher, err, s.c.router.namer(ctx, address))
+		return nil, err
 	}
-	l.idle = l.idle && l.opened.Steers
 	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	l.joinPulse()
 	s.attach(l)
@@ -171,8 +161,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 
 // checkTerm refuses a leader of an earlier term: it was deposed and may deliver
 // messages that were already settled at the next leader. A cluster that was formed again
-// starts with low terms, and the durable then has another lineage. Earlier servers do not
-// tell that, so an earlier term is accepted after staleTerm.
+// starts with low terms, and the durable then has another lineage. In case it has not, an earlier term is accepted after staleTerm.
 func (s *Subscription) checkTerm(l *subscribeLink) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -92,8 +92,8 @@ func TestAwaitedAcknowledgementsLeaveWhenTheWorkIsDone(t *testing.T) {
 				w.durable.add(numbered(3)...)
 				conn := w.connect()
 				defer closeAll(t, conn)
-				s := subscribe(t, conn)
-				synctest.Wait() // the messages have arrived, and the first credit has left
+				s := subscribe(t, conn, client.Prefetch(100)) // or the workers would set it
+				synctest.Wait()                               // the messages have arrived, and the first credit has left
 				last := make(chan struct{})
 				go func() {
 					_ = s.Consume(t.Context(), func(_ context.Context, d client.Delivery) error { // ends with the client

@@ -57,7 +57,7 @@ func TestReceive(t *testing.T) {
 			if err != nil || string(m.Body) != fmt.Sprint(i) || string(d.Body()) != fmt.Sprint(i) || d.ID() != message.ID(i+1) {
 				t.Fatalf("message %d: id %d, %q, %v", i, d.ID(), m.Body, err)
 			}
-			if d.DeliveryCount() != 0 || d.EndedDeliveries() != 0 || d.Stamp() != time.Unix(0, 1e18) || d.Store() != "flights" || d.Durable() != "audit" {
+			if d.DeliveryCount() != 0 || d.FailedDeliveries() != 0 || d.Stamp() != time.Unix(0, 1e18) || d.Store() != "flights" || d.Durable() != "audit" {
 				t.Fatalf("message %d: %+v", i, d)
 			}
 			if err := d.Ack(); err != nil {
@@ -199,8 +199,8 @@ func TestNack(t *testing.T) {
 		s := subscribe(t, c)
 		for i := range 3 {
 			d := receive(t, s)
-			if d.DeliveryCount() != i || d.EndedDeliveries() != i {
-				t.Errorf("delivery %d has counts %d and %d", i, d.DeliveryCount(), d.EndedDeliveries())
+			if d.DeliveryCount() != i || d.FailedDeliveries() != i {
+				t.Errorf("delivery %d has counts %d and %d", i, d.DeliveryCount(), d.FailedDeliveries())
 			}
 			if err := d.Nack(); err != nil {
 				t.Error(err)

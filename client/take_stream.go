@@ -345,7 +345,7 @@ func (s *takeStream) openLink(ctx context.Context, to *link) (*takeLink, error) 
 		_ = l.stream.Send(&perdurepb.TakeRequest{Endpoint: s.endpoint, Durable: s.durable, Name: s.c.cfg.name, Process: s.c.process}) // Recv has the reason
 		first, err := l.stream.Recv()
 		l.opened = first.GetOpened()
-		return tooOld(err, ErrUnsupported, "server %s runs an earlier version, which has no leases; upgrade all servers of the cluster, or subscribe instead", l.address)
+		return err
 	})
 	if err != nil {
 		return nil, err

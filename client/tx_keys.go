@@ -49,7 +49,7 @@ func (t *Tx) ExpectRevision(m *Map, key string, revision message.ID) *Tx {
 }
 
 // ExpectVersion is ExpectRevision with a lineage. If the store has another lineage, the error is
-// ErrConflict, too. Servers up to 0.2.0 give no lineage; use ExpectRevision with them.
+// ErrConflict, too.
 func (t *Tx) ExpectVersion(m *Map, key string, v Version) *Tx {
 	if !t.uses(m, key) {
 		return t

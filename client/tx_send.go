@@ -42,7 +42,7 @@ func (c *Client) transact(ctx context.Context, endpoint string, head *perdurepb.
 type transacted struct {
 	Receipt              // of the first message
 	posts   []message.ID // the first id of each batch
-	stores  []string     // the store of each batch; earlier servers name none
+	stores  []string     // the store of each batch
 	sent    *batch
 }
 
@@ -199,20 +199,7 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 // txPublisher returns the publisher whose session has the transactions that begin at an endpoint.
 func (c *Client) txPublisher(ctx context.Context, endpoint string, wanted, failFast bool) (*Publisher, error) {
 	return c.shared(sharedKey{endpoint: endpoint, transactions: true, mustBeWanted: wanted, failFast: failFast}).get(ctx, func() (*Publisher, error) {
-		p, err := c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.mustBeWanted, cfg.failFast = wanted, failFast }))
-		if err == nil && !p.transactional() {
-			return nil, errors.Join(errNoTransactions, p.Close(ctx))
-		}
-		return p, err
+		option := publisherOption(func(cfg *publisherConfig) { cfg.mustBeWanted, cfg.failFast = wanted, failFast })
+		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, option)
 	})
-}
-
-var errNoTransactions = refusal(ErrUnsupported, nil, "the leader of the store runs an earlier version, which has no transactions")
-
-// transactional reports whether the server knows transactions. While there is no connection, that
-// is not known, and the next server will say so.
-func (p *Publisher) transactional() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.mu.link == nil || p.mu.link.opened.Transactions
 }

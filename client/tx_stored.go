@@ -2,7 +2,7 @@ package client
 
 // AckStored is [Tx.Ack] for messages that [Client.Browse] has read with [OfDurable]. So a program can finish chosen messages of a durable
 // without receiving the others. The transaction fails with ErrConflict unless they are still pending, and the store has the same lineage.
-// A subscriber may hold them meanwhile. With servers up to 0.4.0, the error is always ErrConflict.
+// A subscriber may hold them meanwhile.
 func (t *Tx) AckStored(messages ...Stored) *Tx {
 	if t.frozen() {
 		return t

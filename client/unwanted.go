@@ -7,7 +7,7 @@ import "slices"
 //
 // The store refuses the whole batch, so messages that Publish or PublishAsync have joined fail together. With
 // WithBatchTarget(1), each message has its own outcome. An endpoint that confirms nothing confirms these messages all the
-// same. The option needs level 2, and does not go with NonPersistent.
+// same. The option does not go with NonPersistent.
 func MustBeWanted() PublisherOption {
 	return publisherOption(func(c *publisherConfig) { c.mustBeWanted = true })
 }

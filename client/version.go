@@ -62,7 +62,7 @@ func (d Delivery) Version() Version {
 }
 
 // MapID tells the map of a watcher's delivery from others that had or will have its name: see WithMapID. It may also
-// change when the store moves or forks. It is 0 for other deliveries, and if the server runs an earlier release.
+// change when the store moves or forks. It is 0 for other deliveries.
 func (d Delivery) MapID() uint64 {
 	if d.event() == nil {
 		return 0
@@ -109,8 +109,7 @@ func (m *Map) DeleteIfVersion(ctx context.Context, key string, v Version) error 
 	return m.remove(ctx, m.conditionOn(key, v), key)
 }
 
-// conditionOn says which version a key must have. An earlier server ignores the lineage, so it gets a
-// revision that no key has.
+// conditionOn says which version a key must have. Beside a lineage, the protocol wants the id 2^64-1.
 func (m *Map) conditionOn(key string, v Version) []*perdurepb.Transaction_Condition {
 	c := m.condition(key, math.MaxUint64)
 	c[0].Lineage, c[0].Revision = v.Lineage, uint64(v.Revision)

@@ -19,7 +19,7 @@ func TestZeroDelivery(t *testing.T) {
 			t.Errorf("%v", err)
 		}
 	}
-	if d.ID() != 0 || !d.Stamp().IsZero() || d.Store() != "" || d.Durable() != "" || d.DeliveryCount() != 0 || d.EndedDeliveries() != 0 || d.Body() != nil {
+	if d.ID() != 0 || !d.Stamp().IsZero() || d.Store() != "" || d.Durable() != "" || d.DeliveryCount() != 0 || d.FailedDeliveries() != 0 || d.Body() != nil {
 		t.Error("the zero delivery says something")
 	}
 }

@@ -7,7 +7,7 @@ import pb "go.etcd.io/raft/v3/raftpb"
 //
 // Invariant: a replica has caught up once it has received all that its leader had committed at some moment, or has
 // led. Later lag does not count. Appends name the leader's commit index. Raft cuts the one in a heartbeat to what the
-// follower has, so the leader adds its applied index in the field Vote. Leaders up to release 0.5.0 add none.
+// follower has, so the leader adds its applied index in the field Vote.
 //
 // Example: a follower with 100 entries returns to a leader with 3,000. It has caught up when an append brings the
 // entry that the same append names as committed.

@@ -75,15 +75,11 @@ type Hurried interface {
 	WantsCheckpoint() bool
 }
 
-// Previewing is implemented by machines that must see proposals before they enter the log.
-type Previewing interface {
-	// Preview gets each proposal of the leader's next entry, just before [Leading.Commands] is called
-	// for that entry. It must not keep the bytes.
-	Preview(command, body []byte)
-}
-
 // NewestLevel is the highest level that a machine of this version can have.
 const NewestLevel = 5
+
+// MinimumLevel is the lowest level at which a group serves clients. Data of a lower level rises to it at its first start.
+const MinimumLevel = 4
 
 // Dated is implemented by machines that can load a state with a time of its own.
 type Dated interface {

@@ -72,7 +72,7 @@ func (p *point) raise(m *pb.Message) {
 }
 
 // testimony is what a member says of its log, and of the receiver. It is the context of a MsgReadIndexResp without
-// entries, in the first term of the era. Earlier versions ignore such a message. Its form is varints in the order of numbers.
+// entries, in the first term of the era. Its form is varints in the order of numbers.
 type testimony struct {
 	flags    uint64
 	term     uint64

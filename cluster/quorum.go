@@ -10,7 +10,7 @@ import (
 // leader counts that time from its own heartbeat, and not from the answer.
 //
 // A heartbeat carries the leader's clock in its field Index, which Raft does not use there. The
-// follower returns the newest such clock in its answers. Replicas of earlier versions return none.
+// follower returns the newest such clock in its answers.
 // For them, and until the first heartbeat of a term is answered, the arrival of an answer counts.
 
 // echo is the clock in the newest heartbeat that a follower has got.

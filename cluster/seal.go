@@ -116,11 +116,6 @@ const entryOverhead = 32
 func (r *Replica) sealNext(now Now) bool {
 	n, size := r.take()
 	proposals := r.queue.All()[r.inEntries : r.inEntries+n]
-	if m, ok := r.machine.(Previewing); ok {
-		for i := range proposals {
-			m.Preview(proposals[i].Command, proposals[i].Body)
-		}
-	}
 	r.commands = r.leading.Commands(r.commands[:0], n > 0, now)
 	if n == 0 && len(r.commands) == 0 {
 		return false

@@ -53,7 +53,7 @@ func (c *Calendar) Append(at int64, first, last message.ID) int64 {
 	return c.append(note{step: stepOf(at), Range: Range{first, last}})
 }
 
-// AppendFine is [Calendar.Append] with a grain of [FineStep]. Release 0.3.0 cannot read its pages.
+// AppendFine is [Calendar.Append] with a grain of [FineStep].
 func (c *Calendar) AppendFine(at int64, first, last message.ID) int64 {
 	step := stepOf(at)
 	return c.append(note{step, uint64(max(0, timeOf(step)-max(1, at)) / FineStep), Range{first, last}})

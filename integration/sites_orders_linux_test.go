@@ -270,7 +270,7 @@ func (t tally) String() string {
 func (r *twoSites) account(promoted bool) (sum tally) {
 	r.t.Helper()
 	r.AwaitPending("backlog", "archive", uint64(r.backlog()))
-	var exported []client.Stored
+	var exported []*client.LostMessage
 	if promoted {
 		exported = r.siteLost()
 	}
@@ -281,25 +281,23 @@ func (r *twoSites) account(promoted bool) (sum tally) {
 	for i := 0; r.forgets && i < len(o.acked); i++ {
 		places[o.acked[i]] = &sum.consumed
 	}
-	place := func(s client.Stored, count *int) (number int) {
-		m, err := s.Message()
-		r.check(err)
-		if was := places[s.ID()]; was != nil && was != &sum.consumed {
-			r.t.Fatalf("site lost has %v twice, or although the store has it", s.ID())
+	place := func(id message.ID, body []byte, count *int) (number int) {
+		if was := places[id]; was != nil && was != &sum.consumed {
+			r.t.Fatalf("site lost has %v twice, or although the store has it", id)
 		}
-		places[s.ID()] = count
-		return o.read(s.ID(), m.Body)
+		places[id] = count
+		return o.read(id, body)
 	}
 	for s, err := range r.Client().Browse(r.call(), "orders") {
 		r.check(err)
-		if number := place(s, &sum.kept); stored[number] {
+		if number := place(s.ID(), s.Body(), &sum.kept); stored[number] {
 			r.t.Fatalf("the store has order %d twice", number)
 		} else {
 			stored[number] = true
 		}
 	}
 	for _, s := range exported {
-		place(s, &sum.exported)
+		place(s.ID, s.Message.Body, &sum.exported)
 	}
 	r.check(o.problem)
 	for i := range o.list {
@@ -314,16 +312,16 @@ func (r *twoSites) account(promoted bool) (sum tally) {
 }
 
 // siteLost waits until all servers of the old site have set their data aside, and returns its lost orders.
-func (r *twoSites) siteLost() (list []client.Stored) {
+func (r *twoSites) siteLost() (list []*client.LostMessage) {
 	r.t.Helper()
 	harness.Await(r.t, sitePatience, "site lost", func(ctx context.Context) error {
 		list = nil
-		warnings, err := r.admin.SiteLost(ctx, client.LostQuery{Cluster: "main", Store: "orders"}, func(s client.Stored) error {
-			list = append(list, s)
+		report, err := r.admin.LostMessages(ctx, client.LostQuery{Cluster: "main", Store: "orders"}, func(l *client.LostMessage) error {
+			list = append(list, l)
 			return nil
 		})
-		if err == nil && len(warnings) > 0 {
-			err = fmt.Errorf("it warns: %q", warnings)
+		if err == nil && len(report.Warnings) > 0 {
+			err = fmt.Errorf("it warns: %q", report.Warnings)
 		}
 		return err
 	})

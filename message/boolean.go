@@ -25,7 +25,7 @@ const (
 // tests only whether the field is present.
 func ParseStoredMatcher(s string) (*Matcher, error) {
 	m, err := parseMatcher(s, (*term).parseValue)
-	if m.HasOperators() { // replicas store the canonical text, and must be able to read it
+	if m.hasOperators() { // replicas store the canonical text, and must be able to read it
 		if n := len(m.String()); n > MaxMatcherSize {
 			return nil, tooLong(n)
 		}

@@ -237,9 +237,9 @@ func (b *Builder) numberOf(name string, valid func(string) error) (uint16, error
 	if err := valid(name); err != nil {
 		return 0, err
 	}
-	if len(b.names) >= MaxNames || b.nameBytes+len(name) > MaxNameBytes {
+	if len(b.names) >= MaxNames || b.nameBytes+len(name) > maxNameBytes {
 		if len(b.bodyEnds) == 0 {
-			return 0, fmt.Errorf("%w: a message may have %d different names of %d bytes in all", ErrTooLarge, MaxNames, MaxNameBytes)
+			return 0, fmt.Errorf("%w: a message may have %d different names of %d bytes in all", ErrTooLarge, MaxNames, maxNameBytes)
 		}
 		return 0, fmt.Errorf("%w: it has %d different names of %d bytes", ErrFull, len(b.names), b.nameBytes)
 	}

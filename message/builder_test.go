@@ -139,8 +139,8 @@ func bad() map[string]struct {
 		"nested key":        {msg().Set("in", NestedArray([]*Message{nil, {Key: "k"}})), ErrValue, "element 1"},
 		"nested name":       {msg().SetNested("in", msg().SetInt("_x", 1)), ErrName, `"in": field "_x"`},
 		"too deep":          {deep, ErrTooLarge, "deep"},
-		"too many elements": {msg().Set("list", Bools(make([]bool, MaxItems+1))), ErrTooLarge, "list"},
-		"too many in all": {msg().Set("a", Bools(make([]bool, MaxItems/2))).Set("b", Bools(make([]bool, MaxItems/2))),
+		"too many elements": {msg().Set("list", Bools(make([]bool, maxItems+1))), ErrTooLarge, "list"},
+		"too many in all": {msg().Set("a", Bools(make([]bool, maxItems/2))).Set("b", Bools(make([]bool, maxItems/2))),
 			ErrTooLarge, `"b"`},
 		"large body":   {&Message{Body: make([]byte, MaxMessageSize+1)}, ErrTooLarge, ""},
 		"large field":  {msg().SetBytes("blob", make([]byte, MaxMessageSize)), ErrTooLarge, "blob"},
@@ -186,7 +186,7 @@ func TestDeepestAndLargestAreAccepted(t *testing.T) {
 	for range MaxNesting - 1 {
 		deepest = new(Message).SetNested("in", deepest)
 	}
-	full := new(Message).Set("list", Bools(make([]bool, MaxItems-1)))
+	full := new(Message).Set("list", Bools(make([]bool, maxItems-1)))
 	long := new(Message).SetInt(strings.Repeat("n", MaxNameLen), 1)
 	long.Key = strings.Repeat("k", MaxNameLen)
 	for _, m := range []*Message{deepest, full, long, {}, {Body: make([]byte, MaxMessageSize)}} {

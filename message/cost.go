@@ -33,8 +33,8 @@ func (c Cost) Excess() string {
 
 // ClusterExcess is Excess for the sum of the stores of a cluster. A message goes to one store, so only the memory adds up.
 func (c Cost) ClusterExcess() string {
-	if c.Bytes > MaxClusterMatcherBytes {
-		return memoryExcess(c.Bytes, MaxClusterMatcherBytes, "cluster")
+	if c.Bytes > maxClusterMatcherBytes {
+		return memoryExcess(c.Bytes, maxClusterMatcherBytes, "cluster")
 	}
 	return ""
 }

@@ -112,11 +112,11 @@ func TestItemsAreCountedPerMessage(t *testing.T) {
 		raw  []byte
 		want error
 	}{
-		"most bools":   {elements(KindBools, MaxItems-1, []byte{1}), nil},
-		"bools":        {elements(KindBools, MaxItems, []byte{1}), ErrTooLarge},
-		"strings":      {elements(KindStrings, MaxItems, []byte{0}), ErrTooLarge},
-		"most nested":  {elements(KindMessageArray, MaxItems/2-1, []byte{1, 0}), nil},
-		"nested":       {elements(KindMessageArray, MaxItems/2, []byte{1, 0}), ErrTooLarge},
+		"most bools":   {elements(KindBools, maxItems-1, []byte{1}), nil},
+		"bools":        {elements(KindBools, maxItems, []byte{1}), ErrTooLarge},
+		"strings":      {elements(KindStrings, maxItems, []byte{0}), ErrTooLarge},
+		"most nested":  {elements(KindMessageArray, maxItems/2-1, []byte{1, 0}), nil},
+		"nested":       {elements(KindMessageArray, maxItems/2, []byte{1, 0}), ErrTooLarge},
 		"claimed only": {craft(FlagParts, dictionaryOf("a"), fieldOf(KindBools, []byte{0x80, 0x40, 1})), ErrCorrupt},
 	}
 	for name, tc := range tests {
@@ -131,7 +131,7 @@ func TestItemsAreCountedPerMessage(t *testing.T) {
 			t.Errorf("%s: decoding: error %v, want %v", name, err, tc.want)
 		}
 	}
-	m := new(Message).Set("list", Bools(make([]bool, MaxItems-1)))
+	m := new(Message).Set("list", Bools(make([]bool, maxItems-1)))
 	sameMessages(t, encode(t, Options{}, m, m), []*Message{m, m})
 }
 

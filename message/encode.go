@@ -276,8 +276,9 @@ func (b *Builder) take(n int) error {
 
 // count adds n to the items of the message.
 func (b *Builder) count(n int) error {
-	if b.items += n; b.items > MaxItems {
-		return fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, MaxItems)
+	b.items += n
+	if b.items > maxItems {
+		return fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, maxItems)
 	}
 	return nil
 }

@@ -45,8 +45,9 @@ type jsonReader struct {
 }
 
 func (d *jsonReader) count(p *scanner, n int) error {
-	if d.items += n; d.items > MaxItems {
-		return p.fail(p.pos, ErrTooLarge, "more than %d fields and elements in one message", MaxItems)
+	d.items += n
+	if d.items > maxItems {
+		return p.fail(p.pos, ErrTooLarge, "more than %d fields and elements in one message", maxItems)
 	}
 	return nil
 }

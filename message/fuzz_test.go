@@ -141,7 +141,7 @@ func FuzzParseMatcher(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, s string, seed uint64) {
 		m, err := ParseStoredMatcher(s)
-		if basic, e := ParseBasicMatcher(s); (e == nil) != (err == nil && !m.HasOperators() && !m.HasTests()) || e == nil && !basic.Equal(m) {
+		if basic, e := ParseBasicMatcher(s); (e == nil) != (err == nil && !m.hasOperators() && !m.HasTests()) || e == nil && !basic.Equal(m) {
 			t.Fatalf("%q is %v, %v; without operators %v, %v", s, m, err, basic, e)
 		}
 		m, err = ParseMatcher(s)

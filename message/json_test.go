@@ -83,7 +83,7 @@ func TestFromJSONErrors(t *testing.T) {
 		{"{\"a\":\"\xff\"}", 6, "a", ErrUTF8},
 		{`{"a":"\udfff"}`, 6, "a", ErrUTF8},
 		{deep, 5 * MaxNesting, strings.TrimSuffix(strings.Repeat("a.", MaxNesting), "."), ErrTooLarge},
-		{`{"a":[` + strings.Repeat("1,", MaxItems) + `1]}`, 6 + 2*(MaxItems-1), fmt.Sprintf("a[%d]", MaxItems-1), ErrTooLarge},
+		{`{"a":[` + strings.Repeat("1,", maxItems) + `1]}`, 6 + 2*(maxItems-1), fmt.Sprintf("a[%d]", maxItems-1), ErrTooLarge},
 	}
 	for _, tc := range tests {
 		m, err := FromJSON([]byte(tc.json))

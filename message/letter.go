@@ -88,7 +88,7 @@ func (b *Builder) AddLetter(m Message, headers []Header) error {
 }
 
 // Unpack gives a packed dead letter the form of other letters, and leaves other messages as they are.
-// A message that has nearly MaxNames names or MaxItems items has no room for the headers of a letter. Its
+// A message that has nearly MaxNames names or maxItems items has no room for the headers of a letter. Its
 // letter is packed: the body is a batch with the message. Call DropReserved before you publish it again.
 func (m *Message) Unpack() error {
 	if _, packed := m.Header(HeaderPacked); !packed {

@@ -61,8 +61,8 @@ func TestPackedLetters(t *testing.T) {
 	headers := []Header{{HeaderReason, "bad"}, {HeaderError, strings.Repeat("x", 1024)}}
 	for name, m := range map[string]*Message{
 		"names":          fields(MaxNames, 4),
-		"names in bytes": fields(MaxNameBytes/255, 255),
-		"items":          {Fields: []Field{{Name: "a", Value: Bools(make([]bool, MaxItems-2))}}, Headers: []Header{{"mine", "1"}}},
+		"names in bytes": fields(maxNameBytes/255, 255),
+		"items":          {Fields: []Field{{Name: "a", Value: Bools(make([]bool, maxItems-2))}}, Headers: []Header{{"mine", "1"}}},
 		"largest":        largest,
 	} {
 		var b Builder

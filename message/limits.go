@@ -27,15 +27,15 @@ const (
 	MaxNameLen = 256
 	// MaxNames limits the different names of fields and headers in a batch.
 	MaxNames = 4096
-	// MaxNameBytes limits the sum of the lengths of these names.
-	MaxNameBytes = 65535
+	// maxNameBytes limits the sum of the lengths of these names.
+	maxNameBytes = 65535
 	// MaxNesting limits how deeply messages nest. The fields of the message itself
 	// have depth 1.
 	MaxNesting = 16
-	// MaxItems limits the fields, headers, array elements and nested messages of one
+	// maxItems limits the fields, headers, array elements and nested messages of one
 	// message, counted together at all depths. It limits the memory that a small
 	// message can make a decoder allocate.
-	MaxItems = 65536
+	maxItems = 65536
 	// MaxMatcherTerms limits the members of a matcher.
 	MaxMatcherTerms = 64
 	// MaxMatcherSize limits the text of a matcher.
@@ -49,8 +49,8 @@ const (
 	MaxMatchSteps = 10_000
 	// MaxStoreMatcherBytes is the budget of a store for the [Cost.Bytes] of its matchers.
 	MaxStoreMatcherBytes = 64 << 20
-	// MaxClusterMatcherBytes is that budget for all stores of a cluster together.
-	MaxClusterMatcherBytes = 256 << 20
+	// maxClusterMatcherBytes is that budget for all stores of a cluster together.
+	maxClusterMatcherBytes = 256 << 20
 	// MaxSubjectParts limits the parts of a subject or a pattern.
 	MaxSubjectParts = 16
 )

@@ -82,13 +82,13 @@ func tooLong(n int) error {
 }
 
 // ParseBasicMatcher is ParseMatcher without lists and operators. It gives the answers of release
-// 0.2.0, so a replica uses it while other replicas may run that release.
+// 0.2.0, which a replica needs to replay a log from below level 1.
 func ParseBasicMatcher(s string) (*Matcher, error) { return parseMatcher(s, (*term).parseBasicValue) }
 
 // UsesOperators reports whether a text is a matcher that has lists or operators.
 func UsesOperators(matcher string) bool {
 	m, _ := ParseMatcher(matcher)
-	return m.HasOperators()
+	return m.hasOperators()
 }
 
 func parseMatcher(s string, value func(*term, *scanner) error) (*Matcher, error) {
@@ -197,15 +197,15 @@ func shortText(p *scanner) (string, error) {
 // All reports whether m matches every message.
 func (m *Matcher) All() bool { return m == nil || len(m.terms) == 0 }
 
-// HasOperators reports whether m has lists or operators, which release 0.2.0 does not know.
-func (m *Matcher) HasOperators() bool {
+// hasOperators reports whether m has lists or operators, which level 0 does not know.
+func (m *Matcher) hasOperators() bool {
 	return m != nil && slices.ContainsFunc(m.terms, func(t term) bool { return t.op == opCondition })
 }
 
 // Unindexed reports whether m has operators, but no member with a value or a pattern that an Index
 // can look up. See MaxUnindexed.
 func (m *Matcher) Unindexed() bool {
-	return m.HasOperators() && !slices.ContainsFunc(m.terms, func(t term) bool { return t.selective() })
+	return m.hasOperators() && !slices.ContainsFunc(m.terms, func(t term) bool { return t.selective() })
 }
 
 // String returns the canonical text: members ascending by the bytes of their

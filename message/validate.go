@@ -171,8 +171,9 @@ func (c *checker) checkControl(r *reader, contents byte) error {
 // count reads a number of elements that take at least size bytes each.
 func (c *checker) count(r *reader, size int) (int, error) {
 	n := r.uvarint()
-	if c.items += n; c.items > MaxItems {
-		return 0, fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, MaxItems)
+	c.items += n
+	if c.items > maxItems {
+		return 0, fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, maxItems)
 	}
 	if r.failed || n*size > len(r.b) {
 		return 0, corruptf("%d elements in %d bytes", n, len(r.b))
@@ -304,8 +305,9 @@ func (c *checker) array(kind Kind, v []byte, depth int) error {
 }
 
 func (c *checker) nested(v []byte, depth int) error {
-	if c.items++; c.items > MaxItems {
-		return fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, MaxItems)
+	c.items++
+	if c.items > maxItems {
+		return fmt.Errorf("%w: more than %d fields, headers and elements in one message", ErrTooLarge, maxItems)
 	}
 	r := reader{b: v}
 	if err := c.fields(&r, depth); err != nil {

@@ -5,6 +5,8 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/gofrs/flock"
 )
 
 const (
@@ -31,10 +33,8 @@ func memoryDir() (dir string, remove func() error) {
 	}
 	// Lock the file before it gets its name. Otherwise another process could remove the
 	// directory.
-	lock, err := os.Create(filepath.Join(dir, "new.lock"))
-	if err == nil {
-		err = errors.Join(syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB), os.Rename(lock.Name(), filepath.Join(dir, ownerLock)))
-	}
+	lock := flock.New(filepath.Join(dir, "new.lock"))
+	err = errors.Join(lock.Lock(), os.Rename(lock.Path(), filepath.Join(dir, ownerLock)))
 	remove = func() error { return errors.Join(os.RemoveAll(dir), lock.Close()) }
 	if err != nil {
 		_ = remove() // there is a disk
@@ -48,11 +48,8 @@ func memoryDir() (dir string, remove func() error) {
 func sweep(where string) {
 	locks, _ := filepath.Glob(filepath.Join(where, "perduretest-*", ownerLock)) // the pattern is right
 	for _, name := range locks {
-		lock, err := os.Open(name)
-		if err != nil {
-			continue // somebody else's, or just removed
-		}
-		if syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) == nil {
+		lock := flock.New(name, flock.SetFlag(os.O_RDONLY))
+		if free, _ := lock.TryLock(); free { // after an error it is somebody else's, or just removed
 			_ = os.RemoveAll(filepath.Dir(name)) // the next one tries again
 		}
 		_ = lock.Close() // nothing was written

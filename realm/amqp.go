@@ -42,18 +42,10 @@ var quorumWords = []string{"none", "rabbitmq"}
 
 func (q QuorumDefaults) String() string { return word(uint8(q), quorumWords) }
 
-// At returns the value that is in force in a realm of a level. Below level 3, a gateway of release 0.4.0 may serve the queue.
-func (q QuorumDefaults) At(level uint32) QuorumDefaults {
-	if level < 3 {
-		return QuorumNone
-	}
-	return q
-}
-
 // Limits of virtual hosts.
 const (
-	MaxVirtualHosts = 1000
-	MaxQueues       = 200_000 // of one virtual host
+	maxVirtualHosts = 1000
+	maxQueues       = 200_000 // of one virtual host
 
 	// MessageRoom is what the store of a virtual host allows beyond MaxMessageSize: for properties, queues and the history of a dead letter.
 	MessageRoom = 256 << 10
@@ -81,7 +73,7 @@ func (v VirtualHost) parts() ([]Store, []Endpoint) {
 	messages, topology, letters := v.Stores()
 	stores := []Store{
 		{
-			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, DynamicDurableLimit: MaxQueues, Compression: v.Compression,
+			Name: messages, Durability: v.Durability, ByteLimit: v.ByteLimit, DynamicDurableLimit: maxQueues, Compression: v.Compression,
 			MaxMessageSize: min(v.MaxMessageSize+MessageRoom, message.HardMaxMessageSize),
 			Templates:      []Template{{Name: QueueTemplate, Kind: Shared, Prefetch: queuePrefetch, OwnRules: []string{AllRules}, DeadLetterStores: []string{letters}}},
 		},
@@ -138,8 +130,8 @@ func (c checker) addVirtualHosts(r *Realm, complete bool) {
 	if len(r.VirtualHosts) == 0 {
 		return
 	}
-	if len(r.VirtualHosts) > MaxVirtualHosts {
-		c.errorf("amqp.vhosts", "there are %d; use at most %d", len(r.VirtualHosts), MaxVirtualHosts)
+	if len(r.VirtualHosts) > maxVirtualHosts {
+		c.errorf("amqp.vhosts", "there are %d; use at most %d", len(r.VirtualHosts), maxVirtualHosts)
 		return
 	}
 	taken, hosts := map[string]bool{}, newNames("virtual host", "the realm")

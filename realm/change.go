@@ -4,21 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/message"
 )
-
-// CheckChange returns the impossible changes from old to new. new itself must be
-// valid. old may be nil. The problems have the places in new's document.
-// A new matcher is among them, unless [CheckChangeWith] permits it.
-func CheckChange(old, new *Realm) []Problem { return CheckChangeWith(old, new, Permitted{}) }
-
-// CheckResize is CheckChange for a definition that may also change the services and the
-// durability of clusters.
-func CheckResize(old, new *Realm) []Problem {
-	return CheckChangeWith(old, new, Permitted{Services: true})
-}
 
 // Permitted are the changes that not every realm can make.
 type Permitted struct {
@@ -141,8 +129,8 @@ func CheckServers(r *Realm, registered func(server string) bool) []Problem {
 	return c.sorted()
 }
 
-// LaterKeys are the keys of a definition that earlier versions do not know, in the order in
-// which versions began to know them. "rules" stands for all keys of [Rules], for retention, and for the
+// LaterKeys are the keys of a definition that came after the first format, in their order. The replay of old entries
+// depends on them, so the list only grows. "rules" stands for all keys of [Rules], for retention, and for the
 // types and built-in templates that came with them. "durability" is the key of a store. "audiences" also
 // stands for users whose name begins with '_'. "durables" is the key of an endpoint. "operators" stands for
 // matchers with lists or operators, "no-lead" for weight: 0, and "service-durability" for that key of a service.
@@ -204,16 +192,6 @@ func usesLaterTemplates(r *Realm) (paths []string) {
 		}
 	}
 	return paths
-}
-
-// CheckKey returns a problem for every use of one of [LaterKeys]. It is for a realm in which
-// some servers do not know that key, or do not answer: without names them.
-func CheckKey(r *Realm, key string, without []string) []Problem {
-	c := newCollector(r.source)
-	for _, at := range Uses(r, key) {
-		c.errorf(at, "needs all servers of the realm; these do not answer, or must be upgraded first: %s", strings.Join(without, ", "))
-	}
-	return c.sorted()
 }
 
 // Made is a durable that a subscriber created.

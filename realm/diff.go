@@ -38,7 +38,7 @@ func (c Change) String() string {
 
 // Diff returns the changes from old to new, in the order of new, with deletions
 // last. old may be nil, for an empty realm. Diff does not check whether the changes
-// are possible: [CheckChange] does.
+// are possible: [CheckChangeWith] does.
 func Diff(old, new *Realm) []Change {
 	if old == nil {
 		old = &Realm{}

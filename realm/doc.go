@@ -3,16 +3,18 @@
 // also has the [Rules] of durables, the windows in which stores are read-write ([Window]), and
 // the users with their permissions ([Security]).
 //
+// This package is not offered to users, and may change in any version.
+//
 // A definition is one YAML or JSON document. [Read] reads it as users save and type it,
 // and [Parse] reads it as servers store it. Both are strict: they report all errors at
 // once. Each [Problem] has its place in the document and says what to do. Both also
 // fill in the defaults, so that the result is complete. A user's document may have short
 // forms. [Site.Read] writes them out, so servers store none; [ReadOffline] leaves them.
 //
-// [Diff] returns the changes between two definitions, and [CheckChange] those that are
+// [Diff] returns the changes between two definitions, and [CheckChangeWith] those that are
 // not possible. [Marshal] writes the canonical document: equal definitions give equal
 // bytes. [Format] rewrites a document of a user, and keeps its comments. [Schema] describes
-// definitions to editors. [Extend], [Draft] and [MoveServices] edit a document and keep the rest of
+// definitions to editors. [Draft] and [ReplaceServers] edit a document and keep the rest of
 // its text. [Realm.Split] gives each storage class of a cluster a part of its own.
 //
 // Each key is one row of a table in keys.go. The row reads, writes and compares the key,

@@ -40,7 +40,7 @@ func readDraft(file string, data []byte, ends map[int]listEnd) (*Draft, error) {
 	return d, nil
 }
 
-// Extend is like the function [Extend], and also observes the limits of [Read].
+// Extend adds endpoints, which the realm must lack, and their stores. It observes the limits of [Read].
 func (d *Draft) Extend(list []*Addition) (*Draft, error) {
 	want, groups, err := d.Realm.with(list)
 	if err != nil {

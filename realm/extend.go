@@ -90,24 +90,6 @@ func (r *Realm) Lacks(a *Addition) (bool, error) {
 	return false, nil
 }
 
-// Extend returns a document with further endpoints, which the realm must lack, and their stores. The
-// rest of the text stays as it is. If the result is not valid, the error is a *Problems.
-func Extend(file string, document []byte, list []*Addition) ([]byte, error) {
-	r, err := Parse(file, document)
-	if err != nil {
-		return nil, err
-	}
-	want, groups, err := r.with(list)
-	if err != nil {
-		return nil, err
-	}
-	text, _ := addGroups(document, nil, groups)
-	if again, err := Parse(file, text); err != nil || !again.equal(want) {
-		return nil, unusualForm(list)
-	}
-	return text, nil
-}
-
 func unusualForm(list []*Addition) error {
 	return fmt.Errorf("the text of the realm definition has an unusual form, in which nothing can be added; add endpoint %s with perdure realm edit", list[0].Name)
 }

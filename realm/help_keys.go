@@ -197,7 +197,7 @@ var keyHelp = []helpTable{
 		{"compression", "`none`, `s2`, `zstd`", "`none`", "how the servers [compress](#compression) what AMQP programs publish"},
 		{"description", "text", "none", "a note for the [management API](../rabbitmq/management-api.md#users-permissions-and-virtual-hosts)"},
 		{"tags", "texts", "none", "labels for the same API"},
-		{"quorum_defaults", "`rabbitmq`, `none`", "`rabbitmq`; [may be `none` after an upgrade](../operate/upgrading.md#from-earlier-releases)",
+		{"quorum_defaults", "`rabbitmq`, `none`", "`rabbitmq`; `none` if the virtual host had a queue or an exchange at level 2",
 			"with `rabbitmq`, new [quorum queues](../rabbitmq/behaviour.md#quorum-queues) get priorities and a delivery limit. Existing queues stay " +
 				"as they are"},
 	}},

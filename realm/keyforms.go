@@ -295,7 +295,7 @@ func (d decoder) redelivery(r *Redelivery) reader {
 
 func (d decoder) backup(b *Backup) reader {
 	return func(n *node, path string) {
-		b.Keep = DefaultBackupKeep
+		b.Keep = defaultBackupKeep
 		d.mapping(n, path, field{"every", d.duration(&b.Every)}, field{"keep", d.number(&b.Keep, 1, MaxBackupKeep)})
 	}
 }

@@ -11,8 +11,8 @@ import (
 const (
 	// MaxLinkPairs bounds the pairs of all links. Each has a backlog and a stream of its own. It permits a mesh of 141 stores.
 	MaxLinkPairs = 20_000
-	// MaxSources bounds the pairs that lead to one store, which keeps a position for each.
-	MaxSources = 1024
+	// maxSources bounds the pairs that lead to one store, which keeps a position for each.
+	maxSources = 1024
 	// MaxPairMatchers bounds the bytes of the matchers of all pairs. A cluster gets the matcher of a link once for each
 	// pair, and its whole definition must fit into one command.
 	MaxPairMatchers = 8 << 20

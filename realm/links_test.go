@@ -200,7 +200,7 @@ func TestLargeNetworksTakeFewHops(t *testing.T) {
 	if err := r.Validate(); err == nil || !strings.Contains(err.Error(), "brings the realm to 99990000 pairs") {
 		t.Errorf("a mesh of %d stores: %.200v", len(stores), err)
 	}
-	r.Links = []Link{{Name: "up", From: stores[:MaxSources+2], To: stores[:1]}}
+	r.Links = []Link{{Name: "up", From: stores[:maxSources+2], To: stores[:1]}}
 	if err := r.Validate(); err == nil || !strings.Contains(err.Error(), `store "s0" gets more than 1024 sources`) {
 		t.Errorf("a hub with too many spokes: %.200v", err)
 	}

@@ -11,13 +11,8 @@ type Move struct {
 	From, To         string // servers
 }
 
-// MoveServices returns a document in which the services are on their new servers. The rest
-// of the text stays as it is.
-func MoveServices(file string, document []byte, moves []Move) ([]byte, error) {
-	return ReplaceServers(file, document, moves, nil)
-}
-
-// ReplaceServers is [MoveServices] for a realm with sites. inSites has the servers that others replace in their
+// ReplaceServers returns a document in which the services are on their new servers.
+// inSites has the servers that others replace in their
 // sites, each with the new name.
 func ReplaceServers(file string, document []byte, moves []Move, inSites map[string]string) ([]byte, error) {
 	r, err := Parse(file, document)

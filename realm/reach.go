@@ -17,11 +17,6 @@ const MaxReach = 256
 // Reaches reports whether clients can use a durable of the endpoint's store through the endpoint.
 func (e *Endpoint) Reaches(durable string) bool { return !e.Confined || e.owns(durable) }
 
-// Confines reports whether the realm has a confined endpoint.
-func (r *Realm) Confines() bool {
-	return slices.ContainsFunc(r.Endpoints, func(e Endpoint) bool { return e.Confined })
-}
-
 // owns reports whether the endpoint names a durable.
 func (e *Endpoint) owns(durable string) bool {
 	if durable != "" && durable == e.DefaultDurable || covers(e.Durables, durable) {

@@ -171,12 +171,8 @@ func decodeText(data []byte) ([]byte, error) {
 		return data, nil // it is too large, and is refused later
 	}
 	text, err := usertext.Decode(data)
-	var kind *usertext.KindError
-	if errors.As(err, &kind) {
-		return nil, errors.New("is " + kind.What + ", not text; give a YAML or JSON file")
-	}
-	if err != nil || !utf8.Valid(text) {
-		return text, err
+	if err != nil {
+		return data, nil // the parser names the line
 	}
 	return []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text))), nil
 }

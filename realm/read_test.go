@@ -123,9 +123,8 @@ func TestReadEncodings(t *testing.T) {
 		}
 	}
 	for saved, want := range map[string]string{
-		"realm: a\nclusters: # f\xfcr\n": "f:2:14: document: is not UTF-8; it seems to be Windows-1252",
+		"realm: a\nclusters: # f\xfcr\n": "f:2:14: document: is not UTF-8 text; save the file as UTF-8",
 		"realm: a\nclusters:\u00a0[]\n":  "f:2:10: document: has a character here that only looks like a space (U+00A0); type a space",
-		"PK\x03\x04 a workbook":          "f:1:1: document: is a workbook",
 	} {
 		_, _, err := realm.Read("f", []byte(saved))
 		var problems *realm.Problems

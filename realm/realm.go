@@ -14,7 +14,7 @@ const (
 	MaxServices    = 7       // services of a cluster with a vote
 	MaxReaders     = 8       // read replicas of a cluster
 	MaxWeight      = 10      // weight of a service, and its default
-	MaxDescription = 4096    // bytes of a description
+	maxDescription = 4096    // bytes of a description
 	MaxPrefetch    = 1 << 20 // messages
 
 	// Of scheduled backups.
@@ -27,8 +27,8 @@ const (
 const (
 	DefaultMaxMessageSize   = int64(message.MaxMessageSize)
 	DefaultStandardPrefetch = 1024
-	DefaultSharedPrefetch   = 256
-	DefaultBackupKeep       = 24
+	defaultSharedPrefetch   = 256
+	defaultBackupKeep       = 24
 
 	pubSubTTL = time.Minute
 )
@@ -227,16 +227,6 @@ func (c *Cluster) Store(name string) *Store {
 	return nil
 }
 
-// Voters returns how many services of the cluster have a vote. Those of a standby site count too.
-func (c *Cluster) Voters() (n int) {
-	for i := range c.Services {
-		if !c.Services[i].Reader {
-			n++
-		}
-	}
-	return n
-}
-
 // DurabilityOf returns the durability of a service's replica.
 func (c *Cluster) DurabilityOf(s *Service) Durability { return cmp.Or(s.Durability, c.Durability) }
 
@@ -277,7 +267,7 @@ func Builtin(name string) (Template, bool) {
 	default:
 		return Template{}, false
 	}
-	t.Prefetch = DefaultPrefetch(t.Kind)
+	t.Prefetch = defaultPrefetch(t.Kind)
 	return t, true
 }
 
@@ -286,10 +276,10 @@ func laterTemplate(name string) bool {
 	return name == BuiltinLastValue || name == BuiltinMap || name == BuiltinPubSub
 }
 
-// DefaultPrefetch returns the default prefetch of a kind.
-func DefaultPrefetch(k Kind) int {
+// defaultPrefetch returns the default prefetch of a kind.
+func defaultPrefetch(k Kind) int {
 	if k == Shared {
-		return DefaultSharedPrefetch
+		return defaultSharedPrefetch
 	}
 	return DefaultStandardPrefetch
 }
@@ -329,10 +319,10 @@ func (c *Cluster) fill() {
 	fillWindows(c.ReadWrite)
 	c.Tuning.fill()
 	if len(c.Sites) > 0 {
-		c.Standby, c.StandbyLog = cmp.Or(c.Standby, StandbyAsync), cmp.Or(c.StandbyLog, DefaultStandbyLog)
+		c.Standby, c.StandbyLog = cmp.Or(c.Standby, StandbyAsync), cmp.Or(c.StandbyLog, defaultStandbyLog)
 	}
 	if c.Backup.Every != 0 && c.Backup.Keep == 0 {
-		c.Backup.Keep = DefaultBackupKeep
+		c.Backup.Keep = defaultBackupKeep
 	}
 	for i := range c.Services {
 		if s := &c.Services[i]; s.NoLead {
@@ -356,7 +346,7 @@ func (s *Store) fill() {
 	fillWindows(s.ReadWrite)
 	for i := range s.Templates {
 		if t := &s.Templates[i]; t.Prefetch == 0 {
-			t.Prefetch = DefaultPrefetch(t.Kind)
+			t.Prefetch = defaultPrefetch(t.Kind)
 		}
 	}
 	template := s.templateFinder()
@@ -366,7 +356,7 @@ func (s *Store) fill() {
 			d.Kind, d.Prefetch, t.DurableTTL = cmp.Or(d.Kind, t.Kind), cmp.Or(d.Prefetch, t.Prefetch), 0
 			d.Rules = d.over(t.Rules, d.Kind, d.Off)
 		}
-		d.Prefetch = cmp.Or(d.Prefetch, DefaultPrefetch(d.Kind))
+		d.Prefetch = cmp.Or(d.Prefetch, defaultPrefetch(d.Kind))
 	}
 }
 

@@ -29,8 +29,8 @@ type Rules struct {
 	DeadLetterExpired   bool // expired messages move to DeadLetter too
 	DeadLetterDiscarded bool // so do those beyond a limit
 
-	Priorities int    // levels of a shared durable; 0 is MaxPriorities if Priority is set
-	Priority   string // field that has the level of a message; empty is DefaultPriority
+	Priorities int    // levels of a shared durable; 0 is maxPriorities if Priority is set
+	Priority   string // field that has the level of a message; empty is defaultPriority
 
 	Key      string // field that is the key of a message; if it is empty, the message's Key is
 	KeyOrder bool   // messages with one key go to one subscriber at a time, in order
@@ -64,23 +64,23 @@ func (r *Rules) Any() bool {
 		r.DiscardRefuse || r.SpareHeld || r.DeadLetterExpired || r.DeadLetterDiscarded || r.Priorities != 0 || r.Priority != ""
 }
 
-// MaxPriorities is the most levels that a durable can have in a realm of level 2. It is also their default number.
-const MaxPriorities = 32
+// maxPriorities is the most levels that a durable can have in a realm of level 2. It is also their default number.
+const maxPriorities = 32
 
 // mostPriorities is that limit from level 3 on.
 const mostPriorities = 256
 
 // manyPriorities reports whether a number of levels needs a realm of level 3.
-func manyPriorities(n int) bool { return n > MaxPriorities }
+func manyPriorities(n int) bool { return n > maxPriorities }
 
-// DefaultPriority is the field that has the level of a message, if the rules name none.
-const DefaultPriority = "priority"
+// defaultPriority is the field that has the level of a message, if the rules name none.
+const defaultPriority = "priority"
 
 // Complete returns the rules with the defaults that other rules imply.
 func (r *Rules) Complete() Rules {
 	out := *r
 	if r.Priorities != 0 || r.Priority != "" {
-		out.Priorities, out.Priority = cmp.Or(r.Priorities, MaxPriorities), cmp.Or(r.Priority, DefaultPriority)
+		out.Priorities, out.Priority = cmp.Or(r.Priorities, maxPriorities), cmp.Or(r.Priority, defaultPriority)
 	}
 	if r.Redelivery == RedeliverAfterLease {
 		out.GroupLease = cmp.Or(r.GroupLease, DefaultGroupLease)

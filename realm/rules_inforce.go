@@ -9,19 +9,6 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 )
 
-// RulesOf returns the rules of a durable: those of its entry in the definition or, if it is dynamic, those that
-// its template has now. It knows nothing of a dynamic durable's own rules. It returns nil if the definition lacks the
-// store, or the entry.
-func (r *Realm) RulesOf(store, durable string, dynamic bool, template string) *Rules {
-	if _, s := r.Store(store); s != nil && dynamic {
-		t, _ := s.Template(template) // without its template, a durable has no rules
-		return &t.Rules
-	} else if s != nil && s.Durable(durable) != nil {
-		return &s.Durable(durable).Rules
-	}
-	return nil
-}
-
 // Rule is a rule that applies. Its value can be printed, and encoded as JSON.
 type Rule struct {
 	Key   string // in the definition

@@ -121,9 +121,6 @@ endpoints:
 		if got := realm.Uses(r, "rules"); !reflect.DeepEqual(got, tc.want) {
 			t.Errorf("%s: %q, want %q", tc.new, got, tc.want)
 		}
-		if got := realm.CheckKey(r, "rules", []string{"s1"}); len(got) != len(tc.want) {
-			t.Errorf("%s: %v", tc.new, got)
-		}
 	}
 }
 

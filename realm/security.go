@@ -10,7 +10,7 @@ import (
 
 // Limits of a security section.
 const (
-	MaxRoles   = 1000
+	maxRoles   = 1000
 	MaxUsers   = 10_000
 	MaxIssuers = 16
 )

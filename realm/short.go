@@ -184,7 +184,7 @@ func sitesOf(root *node) (sites []Location) {
 	texts := func(nodes []*node) []string { return textsOf(nodes, func(n *node) string { return n.text }) }
 	for _, n := range root.itemsOf("sites") {
 		site := Location{Servers: texts(n.itemsOf("servers")), Core: texts(n.itemsOf("core"))}
-		if sites = append(sites, site); len(sites) > 2 || len(site.Servers) > MaxSiteServers || len(site.CoreServers()) > MaxServices {
+		if sites = append(sites, site); len(sites) > 2 || len(site.Servers) > maxSiteServers || len(site.CoreServers()) > MaxServices {
 			return nil
 		}
 	}

@@ -6,10 +6,10 @@ import (
 )
 
 const (
-	// DefaultStandbyLog is the default of [Cluster.StandbyLog], in bytes.
-	DefaultStandbyLog = 1 << 30
-	// MaxSiteServers bounds the servers of a site, because each service is looked up among them.
-	MaxSiteServers = 256
+	// defaultStandbyLog is the default of [Cluster.StandbyLog], in bytes.
+	defaultStandbyLog = 1 << 30
+	// maxSiteServers bounds the servers of a site, because each service is looked up among them.
+	maxSiteServers = 256
 )
 
 // Location is an item of the key sites: servers that can run the realm without those of the other site.

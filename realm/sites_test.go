@@ -18,7 +18,7 @@ clusters:
 `
 
 func TestSitesAreChecked(t *testing.T) {
-	if c := parsed(t, twoSites).Clusters[0]; c.Standby != StandbyAsync || c.StandbyLog != DefaultStandbyLog {
+	if c := parsed(t, twoSites).Clusters[0]; c.Standby != StandbyAsync || c.StandbyLog != defaultStandbyLog {
 		t.Errorf("the defaults are %v and %d", c.Standby, c.StandbyLog)
 	}
 	for _, c := range []struct{ from, to, want string }{
@@ -29,7 +29,7 @@ func TestSitesAreChecked(t *testing.T) {
 		{"name: west", "name: east", `site name "east" is taken`},
 		{"[w1, w2]", "[w1, e2]", `sites[1].servers[1]: server "e2" is listed by sites[0].servers[1] too`},
 		{"[w1, w2], core: [w1]", "[]", "sites[1].servers: there are none"},
-		{"[w1, w2]", "[w1" + strings.Repeat(", w", MaxSiteServers) + "]", "has 257 servers; list at most 256"},
+		{"[w1, w2]", "[w1" + strings.Repeat(", w", maxSiteServers) + "]", "has 257 servers; list at most 256"},
 		{", core: [w1]", "", "sites[1].servers: there are 2, but 1, 3, 5 or 7"},
 		{"core: [w1]", "core: [w1, w2]", "sites[1].core: there are 2"},
 		{"core: [w1]", "core: [e1]", `"e1" is not a server of this site`},
@@ -83,10 +83,9 @@ func TestShortServicesWithSites(t *testing.T) {
 	}
 }
 
-func TestSitesNeedTheirFeature(t *testing.T) {
-	problems := CheckKey(parsed(t, twoSites), "sites", []string{"old"})
-	if len(problems) == 0 || !strings.HasSuffix(problems[0].Message, "upgraded first: old") || problems[0].Path != "sites" {
-		t.Errorf("got %v", problems)
+func TestUsesOfSites(t *testing.T) {
+	if at := Uses(parsed(t, twoSites), "sites"); len(at) == 0 || at[0] != "sites" {
+		t.Errorf("got %v", at)
 	}
 	plain := parsed(t, "realm: shop\nclusters: [{name: main, services: [{name: a, server: e1}]}]")
 	if text, err := Marshal(plain); err != nil || len(Uses(plain, "sites")) > 0 || strings.Contains(string(text), "standby") {

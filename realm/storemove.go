@@ -10,19 +10,13 @@ import (
 // copy it from its old cluster, so that one must remain. A cluster that is deleted takes its stores with it.
 
 // StoreMove is a store that moves to another part of its cluster, or to another cluster.
-type StoreMove = ClassMove
-
-// ClassMove is the earlier name of [StoreMove].
-type ClassMove struct{ Store, From, To string } // From and To are parts
+type StoreMove struct{ Store, From, To string } // From and To are parts
 
 // StoreMoves returns the stores that move when next replaces old. Both are from Split.
 func StoreMoves(old, next *Realm) (moves []StoreMove) {
 	eachMove(old, next, func(s *Store, from, to *Cluster) { moves = append(moves, StoreMove{s.Name, from.Name, to.Name}) })
 	return moves
 }
-
-// ClassMoves returns those of [StoreMoves] that stay in their cluster.
-func ClassMoves(old, next *Realm) []ClassMove { return StoreMoves(WithoutLeavers(old, next), next) }
 
 // ChangesClusters reports whether a store moves to another cluster when next replaces old.
 func ChangesClusters(old, next *Realm) bool { return len(leaversOf(old, next)) > 0 }

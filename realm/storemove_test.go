@@ -55,7 +55,7 @@ func TestStoreMovesToAnotherCluster(t *testing.T) {
 					t.Errorf("store %s loses its source %s", m.Store, m.From)
 				}
 			}
-			if !ChangesClusters(old, next) || len(ClassMoves(old, next)) > 0 {
+			if !ChangesClusters(old, next) || len(StoreMoves(WithoutLeavers(old, next), next)) > 0 {
 				t.Errorf("the moves are %v", StoreMoves(old, next))
 			}
 			if got := textsOf(Diff(old, next), Change.String); tc.changes != nil && !slices.Equal(got, tc.changes) {

@@ -190,7 +190,7 @@ func BenchmarkCompareDefinitions(b *testing.B) {
 		}
 		b.Run(fmt.Sprint(n), func(b *testing.B) {
 			for b.Loop() {
-				if len(CheckChange(r, r))+len(ClassMoves(r, r))+len(Deletions(r, r))+len(Diff(r, r)) > 0 {
+				if len(CheckChange(r, r))+len(StoreMoves(r, r))+len(Deletions(r, r))+len(Diff(r, r)) > 0 {
 					b.Fatal("a definition differs from itself")
 				}
 			}

@@ -69,10 +69,10 @@ func readTree(data []byte, c *collector) *node {
 			FormatSize(int64(len(data))), FormatSize(MaxDocument))
 		return nil
 	case !utf8.Valid(data):
-		c.errorAt(badUTF8(data), "", "is not UTF-8; %s", usertext.NotUTF8(data))
+		c.errorAt(badUTF8(data), "", "is %v", usertext.ErrNotText)
 		return nil
 	case bytes.IndexByte(data, 0) >= 0:
-		c.errorAt(start, "", "contains zero bytes; give a YAML or JSON file")
+		c.errorAt(start, "", "is %v", usertext.ErrNotText)
 		return nil
 	}
 	source, mark := string(data), rune(0)

@@ -197,8 +197,8 @@ func (c checker) service(path string, s *Service) {
 	if !s.NoLead {
 		c.within(join(path, "weight"), int64(s.Weight), 1, MaxWeight)
 	}
-	if len(s.Description) > MaxDescription {
-		c.errorf(join(path, "description"), "has %d bytes; use at most %d", len(s.Description), MaxDescription)
+	if len(s.Description) > maxDescription {
+		c.errorf(join(path, "description"), "has %d bytes; use at most %d", len(s.Description), maxDescription)
 	}
 	switch at := join(path, "prefer"); {
 	case s.Prefer && s.Reader:

@@ -72,8 +72,10 @@ func (c checker) fanIn(r *Realm) {
 	sources := map[string]int{}
 	for i := range r.Links {
 		for p := range r.Links[i].Pairs() {
-			if sources[p.To]++; sources[p.To] == MaxSources+1 {
-				c.errorf(fmt.Sprintf("links[%d].to", i), "store %q gets more than %d sources; let further hubs collect their messages, and relay from these", p.To, MaxSources)
+			sources[p.To]++
+			if sources[p.To] == maxSources+1 {
+				c.errorf(fmt.Sprintf("links[%d].to", i),
+					"store %q gets more than %d sources; let further hubs collect their messages, and relay from these", p.To, maxSources)
 			}
 		}
 	}
@@ -134,7 +136,7 @@ func (c checker) item(path string, i, n int) string {
 func (c checker) backlogLimits(path string, l *Link, sources []*indexedStore) {
 	c.limits(path, l.MessageLimit, l.ByteLimit, l.DiscardNewest || l.DiscardRefuse)
 	if l.MessageTTL != 0 {
-		c.age(join(path, "message_ttl"), l.MessageTTL, MinMessageTTL)
+		c.age(join(path, "message_ttl"), l.MessageTTL, minMessageTTL)
 	}
 	if l.DiscardRefuse {
 		return
@@ -176,7 +178,7 @@ func (c checker) destinations(path string, sources, destinations []*indexedStore
 // cluster is saved at its own times. So the file of a source may say that messages have crossed which the newest file
 // of the destination lacks. The second interval is for the time that a backup takes, or for one that fails.
 //
-// Release 0.4.0 accepts any source behind one that gets a warning. Such a definition must stay valid, so it gets a second warning.
+// A stored definition may have any source behind one that gets a warning. Such a definition must stay valid, so it gets a second warning.
 func (c checker) coversBackups(path string, sources, destinations []*indexedStore) {
 	report, warned := c.errorf, false
 	for _, to := range destinations {

@@ -11,9 +11,9 @@ import (
 
 // Limits of rules and of a retention.
 const (
-	MinMessageTTL = 100 * time.Millisecond
-	MinAge        = time.Second           // of a retention, and of unused durables
-	MaxAge        = 3660 * 24 * time.Hour // of these, of messages, and of everything else that takes time
+	minMessageTTL = 100 * time.Millisecond
+	minAge        = time.Second           // of a retention, and of unused durables
+	maxAge        = 3660 * 24 * time.Hour // of these, of messages, and of everything else that takes time
 	MaxBackoff    = 32                    // waits in a list
 	minWait       = 10 * time.Millisecond // in that list
 	minAckTimeout = 100 * time.Millisecond
@@ -94,10 +94,10 @@ func (c checker) ages(path string, r *Rules) {
 		key        string
 		value, low time.Duration
 	}{
-		{"message_ttl", r.MessageTTL, MinMessageTTL},
+		{"message_ttl", r.MessageTTL, minMessageTTL},
 		{"ack_timeout", r.AckTimeout, minAckTimeout},
 		{"group_lease", r.GroupLease, minAckTimeout},
-		{durableTTL, r.DurableTTL, MinAge},
+		{durableTTL, r.DurableTTL, minAge},
 	} {
 		if age.value != 0 {
 			c.age(join(path, age.key), age.value, age.low)
@@ -112,8 +112,8 @@ func (c checker) ages(path string, r *Rules) {
 }
 
 func (c checker) age(path string, value, low time.Duration) {
-	if value < low || value > MaxAge {
-		c.errorf(path, "is %s; use %s to %s", usertext.Duration(value), low, usertext.Duration(MaxAge))
+	if value < low || value > maxAge {
+		c.errorf(path, "is %s; use %s to %s", usertext.Duration(value), low, usertext.Duration(maxAge))
 	}
 }
 
@@ -167,7 +167,7 @@ func (c checker) retention(path string, s *Store) {
 		return
 	}
 	if r.Time != 0 {
-		c.age(join(at, "time"), r.Time, MinAge)
+		c.age(join(at, "time"), r.Time, minAge)
 	}
 	if r.Refuse && !r.onlyTime() {
 		c.errorf(join(at, "discard"), "is refuse, and bytes or messages let the store drop retained messages; remove one of them")

@@ -12,7 +12,7 @@ func (c checker) security(r *Realm) {
 		return
 	}
 	const path = "security"
-	c.within(join(path, "roles"), int64(len(s.Roles)), 0, MaxRoles)
+	c.within(join(path, "roles"), int64(len(s.Roles)), 0, maxRoles)
 	c.within(join(path, "users"), int64(len(s.Users)), 0, MaxUsers)
 	c.within(join(path, "issuers"), int64(len(s.Issuers)), 0, MaxIssuers)
 	roles, users, issuers := newNames("role", "the realm"), newNames("user", "the realm"), map[string]string{}

@@ -14,8 +14,8 @@ func (c checker) sites(sites []Location) {
 	for i := range sites {
 		path, site := fmt.Sprintf("sites[%d]", i), &sites[i]
 		c.unique(names, join(path, "name"), site.Name)
-		if n := len(site.Servers); n > MaxSiteServers {
-			c.errorf("sites", "site %q has %d servers; list at most %d", site.Name, n, MaxSiteServers)
+		if n := len(site.Servers); n > maxSiteServers {
+			c.errorf("sites", "site %q has %d servers; list at most %d", site.Name, n, maxSiteServers)
 			continue
 		}
 		for j, server := range site.Servers {

@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// MaxWindows bounds the windows of one key read_write.
-const MaxWindows = 64
+// maxWindows bounds the windows of one key read_write.
+const maxWindows = 64
 
 // Window is a time of the week in which a realm, a cluster or a store is read-write.
 // Outside all its windows it is read-only.
@@ -172,7 +172,7 @@ func fillWindows(windows []Window) {
 var zoneName = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_+-]*(/[A-Za-z0-9_+-]+)*$`)
 
 func (c checker) windows(path string, windows []Window) {
-	c.within(path, int64(len(windows)), 0, MaxWindows)
+	c.within(path, int64(len(windows)), 0, maxWindows)
 	for i, w := range windows {
 		at := fmt.Sprintf("%s[%d]", path, i)
 		if w.Days > everyDay {

@@ -98,7 +98,7 @@ func TestWindowsRefused(t *testing.T) {
 		}
 	}
 	var many []string
-	for range MaxWindows + 1 {
+	for range maxWindows + 1 {
 		many = append(many, `{from: "8:00", to: "9:00"}`)
 	}
 	if _, err := Parse("r.yaml", []byte("realm: r\nread_write: ["+strings.Join(many, ",")+"]\n")); err == nil || !strings.Contains(err.Error(), "from 0 to 64") {

@@ -69,7 +69,6 @@ type Config struct {
 	NoAdminAPI      bool   `mapstructure:"no_admin_api"`
 	OpenAdminAPI    bool   `mapstructure:"open_admin_api"`
 	OpsHosts        string `mapstructure:"ops_hosts"`
-	HoldLevel       bool   `mapstructure:"hold_level"`
 	TrustedProxies  string `mapstructure:"trusted_proxies"`
 	PlainLogins     string `mapstructure:"plain_logins"`
 	NoLeanTransport bool   `mapstructure:"no_lean_transport"`
@@ -158,7 +157,6 @@ func Flags(f *pflag.FlagSet) {
 	f.String("log-format", defaults.LogFormat, "text or json")
 	f.String("trace-endpoint", "", "URL of an OTLP/HTTP collector for spans; tracing is off unless given")
 	f.String("memory-limit", "", "memory that the server may have, such as 2GiB, or off; auto unless given")
-	f.Bool("hold-level", false, "keep the way back to release 0.2.0 open: level 0 rises only by perdure realm upgrade")
 	f.Bool("no-lean-transport", false, "serve the Go client with grpc-go, like all other clients")
 	f.Bool("allow-network-filesystem", false, "allow a data directory on a network file system")
 }

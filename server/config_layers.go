@@ -13,7 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-	"unicode/utf8"
 
 	"github.com/spf13/pflag"
 	"github.com/spf13/viper"
@@ -197,14 +196,8 @@ func (l *layers) readFile(file string) error {
 // it. The caller puts the name of the file before its errors.
 func decodeConfig(kind string, saved []byte) (map[string]any, error) {
 	text, err := usertext.Decode(saved)
-	var other *usertext.KindError
-	switch {
-	case errors.As(err, &other):
-		return nil, fmt.Errorf("is %s, not text; give a %s file", other.What, strings.ToUpper(kind))
-	case err != nil:
+	if err != nil {
 		return nil, fmt.Errorf("cannot be read: %w", err)
-	case !utf8.Valid(text):
-		return nil, fmt.Errorf("is not UTF-8; %s", usertext.NotUTF8(text))
 	}
 	text = []byte(strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(text)))
 	decoder, err := viper.NewCodecRegistry().Decoder(kind)

@@ -51,7 +51,6 @@ func (c *Config) validateSetup(source func(key string) string) (errs []error) {
 			errs = append(errs, fmt.Errorf("%s: %w", source("setup_user"), err))
 		}
 	}
-	refuse(c.HoldLevel && c.AwaitsSetup(), "hold_level", "a setup needs the newest level; remove this setting, or those of the setup")
 	return errs
 }
 

@@ -89,7 +89,6 @@ var settings = []struct {
 	{"setup_password_file", func(c *Config) any { return c.SetupPasswordFile }, "", "file", "env", "flag"},
 	{"setup_definitions", func(c *Config) any { return c.SetupDefinitions }, "", "file", "env", "flag"},
 	{"setup_open", func(c *Config) any { return c.SetupOpen }, "false", "true", "false", "true"},
-	{"hold_level", func(c *Config) any { return c.HoldLevel }, "false", "true", "false", "true"},
 	{"allow_network_filesystem", func(c *Config) any { return c.NetworkFS }, "false", "true", "false", "true"},
 }
 
@@ -359,10 +358,9 @@ func TestConfigFilesAsSaved(t *testing.T) {
 		}
 	}
 	for _, tc := range []struct{ name, text, want string }{
-		{"s.json", "{\"region\": \"Z\xfcrich\"}", "s.json is not UTF-8; it seems to be Windows-1252"},
-		{"s.yaml", "region: Z\xfcrich", "s.yaml is not UTF-8; it seems to be Windows-1252"},
-		{"s.toml", "region = 'Z\xfcrich'", "s.toml is not UTF-8; it seems to be Windows-1252"},
-		{"s.yaml", "PK\x03\x04 a workbook", "s.yaml is a workbook"},
+		{"s.json", "{\"region\": \"Z\xfcrich\"}", "s.json cannot be read: line 1 is not UTF-8 text"},
+		{"s.yaml", "region: Z\xfcrich", "s.yaml cannot be read: line 1 is not UTF-8 text"},
+		{"s.toml", "region = 'Z\xfcrich'", "s.toml cannot be read: line 1 is not UTF-8 text"},
 		{"s.yaml", "load: true\nregion:\u00a0north\n", "; line 2 has a character that only looks like a space (U+00A0): type a space"},
 		{"s.json", `{"region": "a", "region": "b"}`, `s.json is not valid JSON: key "region" is given twice`},
 		{"s.yaml", "region: a\nregion: b\n", "s.yaml is not valid YAML: line 2: mapping key \"region\" already defined at line 1"},

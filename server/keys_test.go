@@ -4,16 +4,12 @@ package server
 
 import (
 	"fmt"
-	"math"
-	"sync/atomic"
 	"testing"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/internal/base/streaming"
-	"github.com/perdure/perdure/server/service"
 )
 
 const mapRealm = `      - name: seats
@@ -88,70 +84,4 @@ func testForgottenDeletions(t *testing.T) {
 		_, err := n.messages.GetKeys(n.ctx(), r.request)
 		wantReason(t, err, r.want)
 	}
-}
-
-func TestAPutThatWaitsThroughAnUpgradeReachesItsMap(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testAPutThatWaitsThroughAnUpgradeReachesItsMap)
-}
-
-// The client reads no outcomes, so one put waits for a place in the window after its translation.
-func testAPutThatWaitsThroughAnUpgradeReachesItsMap(t *testing.T) {
-	shared := replace(t, replace(t, testRealm, "endpoints:\n", "endpoints:\n  - {name: seats, store: seats, default_durable: table}\n"), "    stores:\n", "    stores:\n"+mapRealm)
-	n := startAtLevel0(t, shared)
-	p := n.mustPublisher("seats")
-	var sent atomic.Uint64
-	var stop atomic.Bool
-	go func() {
-		for !stop.Load() {
-			sequence := sent.Add(1)
-			var b message.Builder
-			_ = b.Add(&message.Message{Key: fmt.Sprint(sequence)}) // the message is valid
-			head := &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{{Endpoint: "seats", Durable: "table"}}}
-			err := p.stream.Send(&perdurepb.PublishRequest{Sequence: sequence, Attempt: 1, Transaction: true, Batch: transactionOf(t, head, b.AppendTo(nil, message.Options{}))})
-			if err != nil {
-				return
-			}
-		}
-	}()
-	for before := uint64(math.MaxUint64); before != sent.Load(); time.Sleep(50 * time.Millisecond) {
-		before = sent.Load()
-	}
-	stop.Store(true)
-	must(n.admin.RaiseLevel(n.ctx(), &perdurepb.RaiseLevelRequest{}))
-	n.apply(replace(t, shared, "      - name: seats\n", "      - name: seats\n        maps: independent\n"))
-	n.until("the map is independent", func() bool { return n.seatsMap().Independent })
-
-	var confirmed uint64
-	for confirmed < sent.Load() {
-		r, err := p.stream.Recv()
-		if err != nil {
-			break
-		}
-		for _, o := range r.GetOutcomes() {
-			if o.Error == nil {
-				confirmed++
-			}
-		}
-	}
-	if kept := n.seatsMap().Pending; confirmed == 0 || kept < confirmed {
-		t.Errorf("the server has confirmed %d puts, and the map has %d keys", confirmed, kept)
-	}
-}
-
-type seatsMap struct {
-	Independent bool
-	Pending     uint64
-}
-
-func (n *node) seatsMap() (state seatsMap) {
-	err := n.leads().Do(n.ctx(), func(svc *service.Service) {
-		st, _ := svc.StoreByName("seats")
-		d, _ := svc.DurableByName(st.ID(), "table")
-		state = seatsMap{d.Independent(), d.Pending().Len()}
-	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
-	return state
 }

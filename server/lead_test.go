@@ -124,37 +124,6 @@ func testPreferredServiceLeads(t *testing.T) {
 	preferred.until("it leads again", func() bool { return preferred.services.Of(v.ID)[0].Group.Leads() })
 }
 
-// A definition with prefer needs servers that know it. Later definitions with it do not: a
-// server that is down must not keep the operator from changing the realm.
-func TestPreferNeedsAllServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testPreferNeedsAllServers)
-}
-
-func testPreferNeedsAllServers(t *testing.T) {
-	nodes := three(t)
-	nodes[0].apply(threeRealm)
-	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
-	nodes[2].stop()
-	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
-	document := []byte(replace(t, threeRealm, "server: s2}", "server: s2, prefer: false}"))
-	_, err := nodes[0].admin.PlanRealm(nodes[0].ctx(), &perdurepb.PlanRealmRequest{Document: document})
-	wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
-	_, err = nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: document})
-	e := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID)
-	if len(e.Problems) != 1 || e.Problems[0].Line != 8 || !strings.HasSuffix(e.Problems[0].Message, "must be upgraded first: s3") {
-		t.Errorf("problems %v", e.Problems)
-	}
-	back := open(t, nodes[2].config)
-	back.until("it is ready", func() bool { return len(back.report.Unready()) == 0 })
-	prefers := replace(t, threeRealm, "server: s2}", "server: s2, prefer: true}")
-	nodes[0].apply(prefers)
-	back.stop()
-	if _, err := nodes[0].admin.PlanRealm(nodes[0].ctx(), &perdurepb.PlanRealmRequest{Document: []byte(replace(t, prefers, "server: s1}", "server: s1, weight: 5}"))}); err != nil {
-		t.Errorf("a change while a server is down: %v", err)
-	}
-}
-
 // If one server leads all clusters, the others take some of them.
 func TestLeadersSpread(t *testing.T) {
 	testtier.Long(t)

@@ -16,10 +16,19 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/internal/base/translate"
+	"github.com/perdure/perdure/store"
 )
 
-// holding founds a realm whose servers hold the level. The first cores of them are the core servers.
-func holding(t *testing.T, cores, auxiliaries int) (nodes []*node) {
+// openKnowing opens a server that announces the levels of another release.
+func openKnowing(t *testing.T, level uint32, network Network, config Config) *node {
+	network.tuned.level = level
+	return openOn(t, network, config)
+}
+
+// ofRelease founds a realm with servers that know the levels up to one. The first cores of them are the core servers.
+func ofRelease(t *testing.T, level uint32, cores, auxiliaries int) (nodes []*node) {
 	addrs := freeAddresses(t, cores+auxiliaries)
 	var core []string
 	for i, address := range addrs[:cores] {
@@ -27,9 +36,9 @@ func holding(t *testing.T, cores, auxiliaries int) (nodes []*node) {
 	}
 	for i, address := range addrs {
 		config := single(t)
-		config.Name, config.Core, config.ListenPeer, config.HoldLevel = fmt.Sprint("s", i+1), strings.Join(core, ","), address, true
+		config.Name, config.Core, config.ListenPeer = fmt.Sprint("s", i+1), strings.Join(core, ","), address
 		config.Data = filepath.Join(t.TempDir(), config.Name)
-		nodes = append(nodes, open(t, config))
+		nodes = append(nodes, openKnowing(t, level, Network{}, config))
 	}
 	for _, n := range nodes {
 		n.until("it is ready", n.Ready)
@@ -37,25 +46,32 @@ func holding(t *testing.T, cores, auxiliaries int) (nodes []*node) {
 	return nodes
 }
 
-// atLevel0 is holding for a realm as release 0.2.0 has left it: level 1 rises by itself.
-func atLevel0(t *testing.T, cores, auxiliaries int) []*node {
-	nodes := holding(t, cores, auxiliaries)
+// atLevel4 returns a realm of release 0.6 whose servers have been upgraded.
+func atLevel4(t *testing.T, cores, auxiliaries int) []*node {
+	nodes := ofRelease(t, 4, cores, auxiliaries)
 	for i, n := range nodes {
 		n.stop()
-		n.config.HoldLevel = false
 		nodes[i] = open(t, n.config)
 	}
 	for _, n := range nodes {
-		n.until("no server holds the level", func() bool { return n.Ready() && len(n.peers.Holding(n.realm.View())) == 0 })
+		n.until("it is ready", n.Ready)
 	}
 	return nodes
 }
 
-// startAtLevel0 is start with atLevel0.
-func startAtLevel0(t *testing.T, document string) *node {
-	n := atLevel0(t, 1, 0)[0]
-	n.apply(document)
-	return n
+// deployAsOld gives the realm and its only cluster a definition, at their present level. It returns a function that proposes to that cluster.
+func (n *node) deployAsOld(document string) (propose func(command []byte)) {
+	n.define(document)
+	n.until("the cluster has a leader", func() bool { return len(n.services.All()) == 1 && n.services.All()[0].Leads() })
+	propose = func(command []byte) {
+		r, err := submit.One[store.Result](n.ctx(), n.services.All()[0].Group, command)
+		if err != nil || r.Code != store.OK {
+			n.t.Fatalf("%+v, %v", r, err)
+		}
+	}
+	v := n.realm.View()
+	propose(store.AppendDefine(nil, translate.Deployment(v.Revision, &v.Clusters[0]), translate.RuleSet(v, &v.Clusters[0])))
+	return propose
 }
 
 // wantLevels compares the level of the realm, and then those of the clusters.
@@ -89,13 +105,14 @@ func TestNewRealmBeginsAtNewestLevel(t *testing.T) {
 func TestNewClusterFollowsUpgradedRealm(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		n := startAtLevel0(t, testRealm)
-		if s := n.wantLevels(0, 0); !strings.Contains(s.LevelWaits, "perdure realm upgrade") {
+		n := atLevel4(t, 1, 0)[0]
+		n.apply(testRealm)
+		if s := n.wantLevels(4, 4); !strings.Contains(s.LevelWaits, "perdure realm upgrade") {
 			t.Errorf("status says: %s", s.LevelWaits)
 		}
 		must(n.admin.RaiseLevel(n.ctx(), &perdurepb.RaiseLevelRequest{}))
 		n.apply(replace(t, testRealm, "endpoints:", secondCluster))
-		n.wantLevels(cluster.NewestLevel, 0, cluster.NewestLevel)
+		n.wantLevels(cluster.NewestLevel, 4, cluster.NewestLevel)
 	})
 }
 
@@ -118,141 +135,78 @@ func TestFoundingWaitsForEveryFounder(t *testing.T) {
 	})
 }
 
-// Each of these requests raises a level that is not held. The operator's upgrade then lets them pass.
-func TestHeldLevelRefuses(t *testing.T) {
+// While s1 has an old release, nothing rises and no client is served. After its upgrade, the realm and the cluster rise without s3.
+func TestOldDataRisesWhenNoOldServerIsUp(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		nodes := holding(t, 1, 1)
-		n := nodes[0]
-		n.apply(testRealm)
+		nodes := ofRelease(t, 3, 1, 2)
+		old := nodes[0]
+		old.deployAsOld(testRealm)
 		nodes[1].stop()
-		n.until("s2 is down", func() bool { return n.peers.Down()[nodes[1].process.ServerID()] })
-		c := must(n.connectTo(n.ClientAddr()))
-		defer c.Close(n.ctx())
-		confined := []byte(replace(t, testRealm, "store: small, default_durable: kept", "store: small, default_durable: kept, durables: [kept]"))
-		moved := []byte(replace(t, testRealm, "byte_limit: 4KiB", "byte_limit: 4KiB\n        durability: sync"))
-		requests := map[string]func() error{
-			"a publish key": func() error {
-				_, err := c.TxOnce("k").Publish("flights", &message.Message{}).Commit(n.ctx())
-				return err
-			},
-			"a lease": func() error { _, err := c.Take(n.ctx(), "flights", "delays", client.TakeOptions{}); return err },
-			"a plan": func() error {
-				_, err := n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: confined})
-				return err
-			},
-			"a definition": func() error {
-				_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: confined})
-				return err
-			},
-			"the removal of a server": func() error { _, err := c.Admin().RemoveServer(n.ctx(), "s2"); return err },
-			"one cluster":             func() error { _, err := c.Admin().RaiseLevel(n.ctx(), "main"); return err },
-		}
-		refused := func(name string, err error) {
-			if err == nil || !strings.Contains(err.Error(), "waits for perdure realm upgrade, because --hold-level is set on s1") {
-				t.Errorf("%s: %v", name, err)
+		nodes[2].stop()
+		upgraded := open(t, nodes[1].config)
+		const why = "these servers are older than release 0.6, so upgrade or stop them: s1"
+		upgraded.until("its status names s1", func() bool {
+			s, err := upgraded.admin.Status(upgraded.ctx(), &perdurepb.StatusRequest{})
+			return err == nil && strings.HasSuffix(s.LevelWaits, why)
+		})
+		_, changed := upgraded.admin.ApplyRealm(upgraded.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(testRealm + "# changed\n")})
+		_, streamed := old.finder.StreamTarget("flights", 0)
+		_, called := old.finder.ClusterTarget("main")
+		for _, err := range []error{changed, streamed, called} {
+			if !strings.Contains(fmt.Sprint(err), "serves no clients until the realm has risen from level 3 to 4") {
+				t.Errorf("below the level: %v", err)
 			}
 		}
-		for name, request := range requests {
-			refused(name, request())
-		}
-		_, err := n.admin.ApplyRealm(n.ctx(), &perdurepb.ApplyRealmRequest{Document: moved})
-		refused("a move", err)
-		n.wantLevels(0, 0)
+		old.wantLevels(3, 0)
 
-		must(c.Admin().RaiseLevels(n.ctx()))
-		for name, request := range requests {
-			if err := request(); err != nil {
-				t.Errorf("%s, after the upgrade: %v", name, err)
-			}
-		}
+		old.stop()
+		n := served(t, []*node{open(t, old.config)})
+		n.mustPublisher("flights").stored(1, 1, bodies("a"))
+		n.wantLevels(4, 4)
 	})
 }
 
-// The refusal of a held level must not wait for a silent server. A take would give up its stream, and try for ever.
-func TestHeldLevelRefusesBesideASilentServer(t *testing.T) {
+// A cluster below level 2 is a day ahead, so its delays are delivery times of tomorrow. They must not wait for that day when the level rises.
+func TestDelaysOfAWrongTimeOutlastTheRise(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		nodes := holding(t, 3, 0)
-		nodes[0].apply(threeRealm)
-		n := leader(t, nodes)
-		silent := nodes[0]
-		if silent == n {
-			silent = nodes[1]
-		}
-		c := must(n.connectTo(n.ClientAddr()))
-		defer c.Close(n.ctx())
-		networkOf(t).Set(testnet.Around(silent.config.Name), testnet.Link{Silent: true})
-		defer networkOf(t).Heal()
-		time.Sleep(3 * time.Second)
-		began := time.Now()
-		_, err := c.Take(n.ctx(), "flights", "audit", client.TakeOptions{})
-		if !errors.Is(err, client.ErrInvalidArgument) || time.Since(began) > time.Second {
-			t.Errorf("after %v: %v", time.Since(began), err)
-		}
+		r, config := &timedRealm{t: t}, single(t)
+		r.ahead.Store(int64(24 * time.Hour))
+		r.nodes = []*node{openKnowing(t, 1, Network{Now: r.now}, config)}
+		propose := r.nodes[0].deployAsOld(timedDefinition(1, ""))
+		_, q := r.nodes[0].realm.View().StoreNamed("q")
+		batch := messagesOf(&message.Message{}, &message.Message{DeliverAt: r.now().Add(time.Minute)}, &message.Message{DeliverAt: r.now().Add(30 * time.Second)})
+		propose(append(store.AppendPublishMoreHeader(nil, q.ID, 0, 0, 0), batch...))
+		r.set(0)
+		r.restart(0)
+		r.c = clientOf(t, r.nodes[0])
+		r.after(25*time.Second, 3, 2)
+		r.after(10*time.Second, 3, 1)
+		r.after(30*time.Second, 3, 0)
 	})
 }
 
-// A cluster that is formed again raises level 0 for new ids, unless the level is held.
-func TestHeldLevelOutlastsALoss(t *testing.T) {
+// A cluster below level 2 has deployed a definition, and has overlooked its new matcher.
+func TestOverlookedMatcherChangesWithTheRise(t *testing.T) {
 	t.Parallel()
-	for level, found := range []func(*testing.T, int, int) []*node{holding, atLevel0} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			testnet.Bubble(t, func(t *testing.T) {
-				n := found(t, 1, 0)[0]
-				n.apply(replace(t, testRealm, "durability: async", "durability: memory"))
-				n.mustPublisher("flights").stored(1, 1, bodies("a"))
-				n.stop()
-				n = open(t, n.config)
-				n.until("the cluster is formed again", func() bool { return n.Ready() && n.realm.View().Clusters[0].Epoch == 1 })
-				served(t, []*node{n}).mustPublisher("flights").stored(1, 1, bodies("b"))
-				n.wantLevels(0, uint32(level))
-			})
-		})
-	}
-}
-
-// Release 0.3.0 leaves many realms at level 0, with clusters at level 1. A hold comes too late there. It must not keep
-// such a cluster from its own state, or set its level back.
-func TestHoldAfterLevel1HasNoEffect(t *testing.T) {
-	t.Parallel()
-	for name, c := range map[string]struct{ restarted, kept int }{"the majority": {2, 1}, "all servers": {3, 0}} {
-		t.Run(name, func(t *testing.T) {
-			testnet.Bubble(t, func(t *testing.T) {
-				nodes := atLevel0(t, 3, 0)
-				nodes[0].apply(replace(t, threeRealm, "durability: async", "durability: memory"))
-				first := leader(t, nodes)
-				first.mustPublisher("flights").stored(1, 1, bodies("a"))
-				must(first.admin.RaiseLevel(first.ctx(), &perdurepb.RaiseLevelRequest{Cluster: "main"}))
-				time.Sleep(time.Minute) // until a checkpoint
-				for _, n := range nodes[:c.restarted] {
-					n.stop()
-				}
-				for i, n := range nodes[:c.restarted] {
-					n.config.HoldLevel = true
-					nodes[i] = open(t, n.config)
-				}
-				for _, n := range nodes {
-					n.until("the cluster is formed again", func() bool { return n.Ready() && n.realm.View().Clusters[0].Epoch == 1 })
-				}
-				n := served(t, nodes)
-				if o := n.mustPublisher("flights").stored(1, 1, bodies("b")); message.ID(o.FirstId) != message.MakeID(8, 1) {
-					t.Errorf("the next id is %v", message.ID(o.FirstId))
-				}
-				s := n.wantLevels(0, 1)
-				if got := s.Clusters[0].Stores[0].Messages; got != uint64(c.kept+1) || !strings.Contains(s.LevelWaits, "--hold-level has no effect") {
-					t.Errorf("the store has %d messages, and status says: %s", got, s.LevelWaits)
-				}
-			})
-		})
-	}
+	testnet.Bubble(t, func(t *testing.T) {
+		n := ofRelease(t, 3, 1, 0)[0]
+		for _, keys := range []string{"matcher: {subject: old}", "matcher: {subject: new}"} {
+			n.deployAsOld(replace(t, listingWork(keys), "    stores:\n", "    services: [{name: m1, server: s1}]\n    stores:\n"))
+		}
+		n.stop()
+		n = open(t, n.config)
+		c := clientOf(t, n)
+		n.until("the durable has its matcher", func() bool { return strings.Contains(must(c.Admin().Durable(n.ctx(), "jobs", "work")).Matcher, "new") })
+	})
 }
 
 // The operator's upgrade reaches the clusters behind one that has no leader.
 func TestUpgradePassesAClusterThatIsDown(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		nodes := atLevel0(t, 1, 1)
+		nodes := atLevel4(t, 1, 1)
 		n := nodes[0]
 		n.apply(replace(t, replace(t, testRealm, "server: s1", "server: s2"), "endpoints:", secondCluster))
 		nodes[1].stop()
@@ -265,8 +219,8 @@ func TestUpgradePassesAClusterThatIsDown(t *testing.T) {
 	})
 }
 
-// Empty servers may still have --hold-level in their files. A restore must fail before its definition opens empty clusters to clients.
-func TestRestoreIntoHeldRealmChangesNothing(t *testing.T) {
+// Release 0.6 may have founded the empty realm. A restore must fail before its definition opens empty clusters to clients.
+func TestRestoreIntoALowerLevelChangesNothing(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		source, dir := start(t, testRealm), filepath.Join(t.TempDir(), "backup")
@@ -275,7 +229,7 @@ func TestRestoreIntoHeldRealmChangesNothing(t *testing.T) {
 		defer from.Close(source.ctx())
 		must(backup.Create(source.ctx(), from, dir))
 
-		n := holding(t, 1, 0)[0]
+		n := atLevel4(t, 1, 0)[0]
 		to := must(n.connectTo(n.ClientAddr()))
 		defer to.Close(n.ctx())
 		_, err := must(backup.Read(dir)).Restore(n.ctx(), to)

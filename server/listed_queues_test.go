@@ -17,10 +17,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/base/submit"
-	"github.com/perdure/perdure/server/internal/base/translate"
-	"github.com/perdure/perdure/store"
 )
 
 // listingWork returns a realm whose store jobs lists the shared durable work, with further keys.
@@ -222,58 +218,6 @@ func TestStateLoadsAcrossANewMatcher(t *testing.T) {
 		publishListed(ctx, c, "new", "later", 0)
 		if got := takeListed(ctx, c); !slices.Equal(got, []string{"saved", "later"}) {
 			t.Errorf("%q", got)
-		}
-	})
-}
-
-func TestListedQueuesWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	for keys, advice := range map[string]string{
-		"subjects: new":                          "cannot change below level 2; run perdure realm upgrade",
-		"matcher: {subject: old}, priorities: 2": "the key priorities needs level 2, which waits for perdure realm upgrade",
-	} {
-		testnet.Bubble(t, func(t *testing.T) {
-			n := startAtLevel0(t, listingWork("matcher: {subject: old}"))
-			c, ctx := clientOf(t, n), n.ctx()
-			next := []byte(listingWork(keys))
-			if err := n.realm.RaiseRealm(ctx, 1, "a test"); err != nil {
-				t.Fatal(err)
-			}
-			_, planned := c.Admin().PlanRealm(ctx, next, "")
-			_, applied := c.Admin().ApplyRealm(ctx, next, "")
-			for _, err := range []error{planned, applied} {
-				if e, ok := errors.AsType[*client.Error](err); !ok || !strings.Contains(fmt.Sprint(e.Message, e.Problems), advice) {
-					t.Errorf("%s: %v", keys, err)
-				}
-			}
-			// The upgrade has reached only the realm. The cluster follows when it needs the level.
-			if err := n.realm.RaiseRealm(ctx, catalog.LevelQueues, "a test"); err != nil {
-				t.Fatal(err)
-			}
-			must(c.Admin().ApplyRealm(ctx, next, ""))
-			n.wantLevels(2, 2)
-			if d := must(c.Admin().Durable(ctx, "jobs", "work")); strings.Contains(d.Matcher, "new") != strings.Contains(keys, "new") {
-				t.Errorf("%s: %+v", keys, d)
-			}
-		})
-	}
-}
-
-// A cluster at level 1 has deployed a definition, and has overlooked its new matcher.
-func TestOverlookedMatcherChangesByItself(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) {
-		n := startAtLevel0(t, listingWork("matcher: {subject: old}"))
-		c, ctx := clientOf(t, n), n.ctx()
-		if err := n.realm.RaiseRealm(ctx, catalog.LevelQueues, "a test"); err != nil {
-			t.Fatal(err)
-		}
-		v := n.realm.View()
-		early := translate.Deployment(v.Revision+1, v.Cluster("main"))
-		must(submit.One[store.Result](ctx, n.services.All()[0].Group, store.AppendDeploy(nil, early)))
-		plan := must(c.Admin().ApplyRealm(ctx, []byte(listingWork("subjects: new")), ""))
-		if d := must(c.Admin().Durable(ctx, "jobs", "work")); plan.Revision != early.Revision || !strings.Contains(d.Matcher, "new") {
-			t.Errorf("after %+v, the matcher is %s", plan, d.Matcher)
 		}
 	})
 }

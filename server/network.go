@@ -43,6 +43,7 @@ type Network struct {
 		streams int           // that may be open at once
 		step    time.Duration // of the history
 		heap    memory.Heap
+		level   uint32 // the highest one that the server announces, as another release would
 
 		now func() time.Time // by which credentials expire
 	}

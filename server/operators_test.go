@@ -5,7 +5,6 @@ package server
 import (
 	"fmt"
 	"regexp"
-	"strings"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -22,7 +21,7 @@ func TestDurablesWithOperators(t *testing.T) {
 func testDurablesWithOperators(t *testing.T) {
 	const matcher = `{"paid":{"is":true},"subject":{"like":"flights.LAS.*"}}`
 	for name, document := range map[string]string{"made": testRealm, "vegas": replace(t, testRealm, `{"origin":"LAS"}`, matcher)} {
-		n := startAtLevel0(t, document)
+		n := start(t, document)
 		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights", Durable: name, Matcher: matcher, Kind: perdurepb.Kind_KIND_SHARED})
 		var list []*message.Message
 		for i := range 300 { // so many that the two wanted ones are read alone
@@ -43,28 +42,4 @@ func testDurablesWithOperators(t *testing.T) {
 		}
 		n.stop()
 	}
-}
-
-// A server of an earlier release would refuse the durable that the others create.
-func TestOperatorsNeedAllServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testOperatorsNeedAllServers)
-}
-
-func testOperatorsNeedAllServers(t *testing.T) {
-	nodes := atLevel0(t, 3, 0)
-	nodes[0].apply(replace(t, threeRealm, "default_durable: audit}", "template: ftl.standard.template}"))
-	old := nodes[2]
-	old.until("it is registered", func() bool { return old.process.ServerID() != 0 })
-	old.stop()
-	open := &perdurepb.SubscribeOpen{Endpoint: "flights", Durable: "new", Matcher: `{"n":[1,2]}`}
-	nodes[0].until("the leader names the server", func() bool {
-		for _, n := range nodes[:2] {
-			n.peers.Announced.Record(old.process.ServerID(), nil)
-			if _, err := n.subscriber(open); err != nil && strings.Contains(err.Error(), "needs level 1, and these servers run an earlier release or have never answered: s3") {
-				return true
-			}
-		}
-		return false
-	})
 }

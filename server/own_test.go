@@ -307,20 +307,3 @@ func testUsersDoNotShareAPool(t *testing.T) {
 	must(r.connect("app").Publish(r.ctx(), "flights", about("a")))
 	s.receive(1)
 }
-
-func TestOwnRulesWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testOwnRulesWaitForTheUpgrade)
-}
-
-func testOwnRulesWaitForTheUpgrade(t *testing.T) {
-	const advice = "needs level 2, which waits for perdure realm upgrade"
-	n := startAtLevel0(t, "realm: r\nclusters: [{name: main, durability: async, stores: [{name: jobs, endpoint: true}]}]")
-	c, ctx := clientOf(t, n), t.Context()
-	_, err := c.Subscribe(ctx, "jobs", client.Durable("work"), client.WithRules(client.Rules{DurableTTL: time.Hour}))
-	wantError(t, err, client.ErrInvalidArgument, advice)
-	if !must(c.Admin().EnsureDurable(ctx, "jobs", "work", client.WithRulesText("{ }"))) {
-		t.Error("the refused subscriber has left a durable")
-	}
-	wantError(t, second(c.ChangeDurable(ctx, "jobs", "work", client.Match(`{"a":1}`))), client.ErrInvalidArgument, advice)
-}

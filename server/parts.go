@@ -121,8 +121,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.meter.SetPlaces(meter.Polls, int64(min(meter.MostWaiting, pr.Memory.Limit.Count(memory.PerWaiting, meter.MostWaiting))))
 	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, pr.Memory.Limit.Count(memory.PerStream, streaming.MaxStreamsInAll/2*3)))
 	s.peers = peers.New(pr, c.Data)
-	s.peers.HoldLevel = c.HoldLevel
-	s.peers.Raised.Store(s.engines.StoredLevel() > 0)
+	s.peers.Level = cmp.Or(network.tuned.level, s.peers.Level)
 
 	listed := make([]realmnode.CoreServer, len(core))
 	for i := range core {

@@ -17,7 +17,6 @@ import (
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/realm/catalog"
 )
 
 // regions has two endpoints of one store. The first one is confined.
@@ -148,30 +147,6 @@ func testConfinedEndpoint(t *testing.T) {
 	wantReason(t, err, perdurepb.Reason_REASON_PERMISSION_DENIED)
 }
 
-// A server of an earlier release would ignore the key, or stop.
-func TestConfiningNeedsAllServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testConfiningNeedsAllServers)
-}
-
-func testConfiningNeedsAllServers(t *testing.T) {
-	nodes := three(t)
-	n, old := nodes[0], nodes[2]
-	n.apply(threeRealm)
-	old.until("it is registered", func() bool { return old.process.ServerID() != 0 })
-	old.stop()
-	confined := []byte(replace(t, threeRealm, "default_durable: audit}", "durables: [audit]}"))
-	var err error
-	n.until("the plan is refused", func() bool { // an answer of s3 may be on its way
-		n.peers.Announced.Record(old.process.ServerID(), nil)
-		_, err = n.admin.PlanRealm(n.ctx(), &perdurepb.PlanRealmRequest{Document: confined})
-		return err != nil
-	})
-	if p := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID).GetProblems()[0]; p.Path != "endpoints[0].durables" || !strings.HasSuffix(p.Message, ": s3") {
-		t.Errorf("the problem is %v", p)
-	}
-}
-
 // A refusal names the one permission that the call lacks, and nothing that the user may not know.
 func TestRefusalsTellWhatIsMissing(t *testing.T) {
 	t.Parallel()
@@ -259,25 +234,6 @@ func testApplyWarnsOfSharedDurables(t *testing.T) {
 	applied := must(n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(replace(t, regions, " durables: ['eu.*'],", "") + users)}))
 	if !strings.Contains(fmt.Sprint(applied.GetWarnings()), "reaches all durables") {
 		t.Errorf("the warnings are %v", applied.GetWarnings())
-	}
-}
-
-// Release 0.2.0 would ignore the key durables. It reads neither a view with that key, nor data of level 1.
-func TestConfinedRealmIsClosedToEarlierServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testConfinedRealmIsClosedToEarlierServers)
-}
-
-func testConfinedRealmIsClosedToEarlierServers(t *testing.T) {
-	for document, want := range map[string]string{testRealm: "PRV1 0", regions: "PRV2 1"} {
-		v := startAtLevel0(t, document).realm.View()
-		encoded := v.Encode()
-		if got := fmt.Sprintf("%s %d", encoded[:4], v.Level); got != want {
-			t.Errorf("the view and the level are %s, want %s", got, want)
-		}
-		if again := must(catalog.DecodeView(encoded)); again.Realm.Confines() != v.Realm.Confines() {
-			t.Error("the decoded view differs")
-		}
 	}
 }
 

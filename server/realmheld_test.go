@@ -93,30 +93,6 @@ func testDefinitionKeepsTheBacklogOfALink(t *testing.T) {
 	}
 }
 
-// A core server of an earlier release would stop at a command with a key that it does not know, also if the
-// realm refuses the definition.
-func TestLaterKeysNeedAllServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testLaterKeysNeedAllServers)
-}
-
-func testLaterKeysNeedAllServers(t *testing.T) {
-	nodes := three(t)
-	nodes[0].apply(threeRealm)
-	nodes[2].until("it is registered", func() bool { return nodes[2].process.ServerID() != 0 && len(nodes[2].report.Unready()) == 0 })
-	nodes[2].stop()
-	nodes[0].peers.Announced.Record(nodes[2].process.ServerID(), nil) // as if it had run an earlier version
-	impossible := replace(t, threeRealm, "type: standard}", "type: shared, subjects: a}\n      - name: hq")
-	document := replace(t, impossible, "server: s2}", "server: s2, weight: 0}") + "links: [{name: up, from: flights, to: hq}]\n"
-	_, err := nodes[0].admin.ApplyRealm(nodes[0].ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(document)})
-	problems := wantReason(t, err, perdurepb.Reason_REASON_REALM_INVALID).GetProblems()
-	if len(problems) != 4 || slices.ContainsFunc(problems, func(p *perdurepb.Problem) bool {
-		return !strings.HasSuffix(p.GetMessage(), "must be upgraded first: s3")
-	}) {
-		t.Errorf("problems %v, want one each for subjects, their matcher, the link and the weight", problems)
-	}
-}
-
 // The server adds maps: independent to a new store. It must accept that first definition while one founding server is down.
 func TestFirstDefinitionWithoutAFounder(t *testing.T) {
 	t.Parallel()

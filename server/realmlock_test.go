@@ -119,27 +119,6 @@ func testRealmLockSurvives(t *testing.T) {
 	}
 }
 
-// A lock needs servers that know it. One that was never heard may be of an earlier version.
-func TestRealmLockNeedsAllServers(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testRealmLockNeedsAllServers)
-}
-
-func testRealmLockNeedsAllServers(t *testing.T) {
-	n := start(t, testRealm)
-	if _, err := n.realm.Submit(n.ctx(), catalog.Register{Server: catalog.Server{Name: "s9", Peer: "127.0.0.1:1"}}.Encode(), true); err != nil {
-		t.Fatal(err)
-	}
-	for _, err := range []error{
-		second(n.admin.LockRealm(n.ctx(), &perdurepb.LockRealmRequest{Owner: "ann", LeaseMs: 60_000})),
-		second(n.admin.UnlockRealm(n.ctx(), &perdurepb.UnlockRealmRequest{Owner: "ann"})),
-	} {
-		if e := wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT); !strings.HasSuffix(e.GetMessage(), ": s9") {
-			t.Error(e.GetMessage())
-		}
-	}
-}
-
 func second[T any](_ T, err error) error { return err }
 
 // No server locks a read-only realm. An earlier lock can be ended, and a read-only cluster is no obstacle.

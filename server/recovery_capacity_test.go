@@ -5,7 +5,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -16,30 +15,16 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// atLevels runs a test at the levels 2 and 3.
-func atLevels(t *testing.T, standby, stores string, test func(t *testing.T, w *wayBack, level int)) {
-	atSomeLevels(t, []int{2, 3}, standby, stores, test)
-}
-
-func atSomeLevels(t *testing.T, levels []int, standby, stores string, test func(t *testing.T, w *wayBack, level int)) {
+// withStandby runs a test on two sites with this kind of standby.
+func withStandby(t *testing.T, standby, stores string, test func(*testing.T, *wayBack)) {
 	t.Parallel()
-	for _, level := range levels {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			t.Parallel()
-			testnet.Bubble(t, func(t *testing.T) {
-				var r *twoSites
-				if level == 2 {
-					r = sitesAtLevel2(t)
-				} else {
-					r = openSites(t, 1, "async")
-				}
-				r.document = replace(t, r.document, "standby: async", "standby: "+standby)
-				w := wayBackOf(r, stores, "", "")
-				time.Sleep(10 * time.Second)
-				test(t, w, level)
-			})
-		})
-	}
+	testnet.Bubble(t, func(t *testing.T) {
+		r := openSites(t, 1, "async")
+		r.document = replace(t, r.document, "standby: async", "standby: "+standby)
+		w := wayBackOf(r, stores, "", "")
+		time.Sleep(10 * time.Second)
+		test(t, w)
+	})
 }
 
 func (w *wayBack) redefine(from, to string) {
@@ -48,16 +33,14 @@ func (w *wayBack) redefine(from, to string) {
 	time.Sleep(3 * time.Second)
 }
 
-// cutsHistory lets the retention give way to the limit of its store. Level 2 does so without being told.
-func (w *wayBack) cutsHistory(level int) {
-	if level > 2 {
-		w.redefine("retention: {time: 1h}", "retention: {time: 1h, discard: oldest}")
-	}
+// cutsHistory lets the retention give way to the limit of its store.
+func (w *wayBack) cutsHistory() {
+	w.redefine("retention: {time: 1h}", "retention: {time: 1h, discard: oldest}")
 }
 
 func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
 	const work = "{name: work, endpoint: true, retention: {messages: 3}, durables: [{name: d, type: standard}]}"
-	atLevels(t, "async", work, func(_ *testing.T, w *wayBack, level int) {
+	withStandby(t, "async", work, func(_ *testing.T, w *wayBack) {
 		w.part()
 		w.pub("work", "1", "2")
 		w.lose("west")
@@ -65,22 +48,20 @@ func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
 		w.ack("work", "d", 2)
 		w.cut(nil)
 		w.adds(w.plans(ofMain, "full retention 1"))
-		if level == 3 {
-			w.ack("work", "d", 2)
-			w.lists(mainWithout("retention"), "")
-		}
+		w.ack("work", "d", 2)
+		w.lists(mainWithout("retention"), "")
 		w.has("work", "a b 1")
 		w.redefine("messages: 3", "messages: 4")
 		w.adds(w.plans(ofMain, ""))
 		w.has("work", "a b 1 2")
-		w.has("work", map[int]string{2: "1 2"}[level], client.OfDurable("d"))
+		w.has("work", "", client.OfDurable("d"))
 		w.lists(ofMain, "")
 	})
 }
 
 func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
-	atLevels(t, "async", "{name: work, endpoint: true, message_limit: 3, retention: {time: 1h}}", func(_ *testing.T, w *wayBack, level int) {
-		w.cutsHistory(level)
+	withStandby(t, "async", "{name: work, endpoint: true, message_limit: 3, retention: {time: 1h}}", func(_ *testing.T, w *wayBack) {
+		w.cutsHistory()
 		w.part()
 		w.pub("work", "1", "2")
 		w.lose("west")
@@ -96,18 +77,15 @@ func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
 
 // The messages live for all, and have expired for retry.
 func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
-	atLevels(t, "async", `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}]},
+	withStandby(t, "async", `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: all, type: standard},
-        {name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`, func(_ *testing.T, w *wayBack, level int) {
+        {name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`, func(_ *testing.T, w *wayBack) {
 		w.part()
 		w.pub("work", "1", "2", "3")
 		w.lose("west")
 		w.pub("work", "a")
 		w.cut(nil)
 		time.Sleep(45 * time.Second)
-		if level == 2 {
-			w.waitsForUpgrade("full the dead-letter target of durable retry 3")
-		}
 		for _, l := range w.plans(ofMain, "full the dead-letter target of durable retry 2") {
 			w.adds([]*client.LostMessage{l}) // each call must count the letters of the last
 		}
@@ -123,10 +101,8 @@ func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
 }
 
 func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
-	atLevels(t, "async", "{name: work, endpoint: true, durables: [{name: m, type: map}]}", func(t *testing.T, w *wayBack, level int) {
-		if level > 2 { // level 2 has only shared maps
-			w.redefine("{name: work, ", "{name: work, maps: shared, ")
-		}
+	withStandby(t, "async", "{name: work, endpoint: true, durables: [{name: m, type: map}]}", func(t *testing.T, w *wayBack) {
+		w.redefine("{name: work, ", "{name: work, maps: shared, ")
 		w.pub("work", "stale", "renewed", "other")
 		w.part()
 		for _, key := range []string{"stale", "renewed"} {
@@ -147,8 +123,8 @@ func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
 
 // A publish is always on its way to the standby site. Level 2 is then never sure of the room in wide.
 func TestWayBackBesideSteadyPublishers(t *testing.T) {
-	atLevels(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000, discard: oldest},
-        {name: free, type: standard, matcher: {n: 1}}]}`, func(t *testing.T, w *wayBack, level int) {
+	withStandby(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000, discard: oldest},
+        {name: free, type: standard, matcher: {n: 1}}]}`, func(t *testing.T, w *wayBack) {
 		networkOf(t).Set(func(a, b string) bool { return a != "client" && b != "client" && wan(a, b) }, testnet.Link{Latency: 10 * time.Millisecond})
 		ctx, stop := context.WithCancel(w.ctx())
 		var publishers sync.WaitGroup
@@ -168,7 +144,7 @@ func TestWayBackBesideSteadyPublishers(t *testing.T) {
 		stop()
 		publishers.Wait()
 		t.Logf("recovered %+v", done)
-		if done.Stored+done.NoRoom != 2 || level == 3 && done.NoRoom > 0 {
+		if done.Stored+done.NoRoom != 2 || done.NoRoom > 0 {
 			t.Error("a message is neither stored nor counted")
 		}
 		w.has("work", "old", client.OfDurable("free"))
@@ -226,15 +202,12 @@ func TestRedriveLosesRaceForRoom(t *testing.T) {
 	})
 }
 
-// A program of release 0.4.0 cannot count what stays out, so it must get an error.
+// A program that does not count what stays out must get an error.
 func TestWayBackExplainsFullRetention(t *testing.T) {
-	atLevels(t, "async", "{name: work, retention: {messages: 1}, "+withDurable, func(t *testing.T, w *wayBack, level int) {
+	withStandby(t, "async", "{name: work, retention: {messages: 1}, "+withDurable, func(t *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		w.pub("work", "a")
 		lost := w.plans(ofMain, "full retention 1")
-		if level == 2 {
-			w.advises(mainWithout("retention"), "also with --without retention; raise its limit, or run perdure realm upgrade")
-		}
 		if _, err := w.c.Admin().RecoverMessages(t.Context(), "work", lost); !errors.Is(err, client.ErrStoreFull) {
 			t.Errorf("at a full retention: %v", err)
 		}
@@ -245,8 +218,8 @@ func TestWayBackExplainsFullRetention(t *testing.T) {
 }
 
 func TestWayBackDoesNotWaitForAStoreThatRetains(t *testing.T) {
-	atLevels(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack, level int) {
-		w.cutsHistory(level)
+	withStandby(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack) {
+		w.cutsHistory()
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		w.pub("work", "a")
 		w.ack("work", "d", 1)
@@ -259,17 +232,13 @@ func TestWayBackDoesNotWaitForAStoreThatRetains(t *testing.T) {
 	})
 }
 
-func TestWayBackSaysWhenChoicesAreFinal(t *testing.T) {
+func TestWayBackBringsExpiredMessagesLater(t *testing.T) {
 	const work = "{name: work, endpoint: true, retention: {time: 1h}, durables: [{name: d, type: standard, message_ttl: 30s}]}"
-	atLevels(t, "async", work, func(_ *testing.T, w *wayBack, level int) {
+	withStandby(t, "async", work, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		time.Sleep(35 * time.Second)
 		lost := w.plans(ofMain, "expired durable d 1")
-		if level == 2 {
-			w.advises(ofMain, "choose --expired and --without now")
-			w.advises(mainWithout("d"), "choose --expired and --without now")
-		}
 		w.adds(lost)
-		w.lists(client.LostQuery{Cluster: "main", Expired: true}, map[int]string{3: "work:1[d]"}[level])
+		w.lists(client.LostQuery{Cluster: "main", Expired: true}, "work:1[d]")
 	})
 }

@@ -16,23 +16,18 @@ const (
 	toEnd     = "links: [{name: up, from: [work, more], to: end}]\n"
 )
 
-// behindLinks gives the cluster main the stores work and more. Another cluster in the west has the stores hub and end.
-func behindLinks(t *testing.T, end, links string, test func(*testing.T, *wayBack, int)) {
-	behindLinksAt(t, []int{3}, end, links, test)
-}
-
-func behindLinksAt(t *testing.T, levels []int, end, links string, test func(*testing.T, *wayBack, int)) {
-	atSomeLevels(t, levels, "async", "{name: more, endpoint: true}, {name: work, "+withDurable, func(t *testing.T, w *wayBack, level int) {
+func behindLinks(t *testing.T, end, links string, test func(*testing.T, *wayBack)) {
+	withStandby(t, "async", "{name: more, endpoint: true}, {name: work, "+withDurable, func(t *testing.T, w *wayBack) {
 		w.document += links
 		w.redefine("endpoints:\n", "  - {name: shop, services: [{name: shop-1, server: w1}], "+
 			"stores: [{name: hub}, {name: end, endpoint: true, "+end+"}]}\nendpoints:\n")
-		test(t, w, level)
+		test(t, w)
 	})
 }
 
 // losesUncrossed promotes west. The messages of publish do not reach that site.
 //
-//lint:ignore house its callers run in the bubble of atLevels
+//lint:ignore house its callers run in the bubble of withStandby
 func (w *wayBack) losesUncrossed(publish func()) {
 	w.part()
 	publish()
@@ -62,12 +57,9 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 	t.Parallel()
 	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
 		t.Run(name, func(t *testing.T) {
-			behindLinksAt(t, []int{2, 3}, limitedWork, links, func(_ *testing.T, w *wayBack, level int) {
+			behindLinks(t, limitedWork, links, func(_ *testing.T, w *wayBack) {
 				w.losesUncrossed(func() { w.pub("work", "1", "2", "3", "4") })
 				w.pub("end", "a")
-				if level == 2 {
-					w.waitsForUpgrade("full the stores behind a link to " + name + " 4")
-				}
 				lost := w.plans(ofMain, "full the stores behind a link to "+name+" 2")
 				w.advises(ofMain, "durable few of store end is full")
 				w.addsEach(lost)
@@ -85,7 +77,7 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 }
 
 func TestWayBackSharesRoomAmongSources(t *testing.T) {
-	behindLinks(t, limitedWork, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, limitedWork, toEnd, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() {
 			w.pub("more", "1")
 			w.pub("work", "2", "3")
@@ -99,7 +91,7 @@ func TestWayBackSharesRoomAmongSources(t *testing.T) {
 // The refusing durable gate keeps recovered messages in the hub. They take room in few, also from its own lost message.
 func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
 	const end = "durables: [{name: few, type: standard, message_limit: 3, discard: oldest}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
-	behindLinks(t, end, viaHub, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, end, viaHub, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2", "3") })
 		w.pub("end", "a")
 		w.addsEach(w.plans(ofMain, behindHub+"1"))
@@ -113,7 +105,7 @@ func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
 func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
 	const end = "durables: [{name: other, type: standard, message_limit: 1, discard: oldest, matcher: {n: 1}}, " +
 		"{name: small, type: standard, byte_limit: 4KiB, discard: oldest}]"
-	behindLinks(t, end, toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, end, toEnd, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() {
 			for _, text := range []string{"1", "2", "3"} {
 				m := &message.Message{Body: []byte(text)}
@@ -128,7 +120,7 @@ func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
 }
 
 func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
-	behindLinks(t, "message_limit: 2, retention: {time: 1h, discard: oldest}", toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "message_limit: 2, retention: {time: 1h, discard: oldest}", toEnd, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1", "2") })
 		w.pub("end", "a")
 		w.adds(w.plans(ofMain, behindEnd+"1"))
@@ -138,7 +130,7 @@ func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
 
 // The store hub has no limit, so its link gets the message in any case.
 func TestWayBackWaitsForAPausedLink(t *testing.T) {
-	behindLinks(t, limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
 		w.has("end", "")
@@ -153,7 +145,7 @@ func TestWayBackWaitsForAPausedLink(t *testing.T) {
 
 // A program may have made a durable with a limit in end, but not in hub.
 func TestWayBackWaitsForAnUnreachableDestination(t *testing.T) {
-	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack) {
 		old := &message.Message{Body: []byte("old")}
 		lost := []*client.LostMessage{{Store: "work", ID: 98, Links: []string{"end"}, Message: old}, {Store: "work", ID: 99, Links: []string{"hub"}, Message: old}}
 		w.part()
@@ -173,7 +165,7 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 	t.Parallel()
 	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
 		t.Run(name, func(t *testing.T) {
-			behindLinksAt(t, []int{2, 3}, "durables: [{name: latest, type: last-value}]", links, func(_ *testing.T, w *wayBack, level int) {
+			behindLinks(t, "durables: [{name: latest, type: last-value}]", links, func(_ *testing.T, w *wayBack) {
 				set := func(endpoint, values string) {
 					for v := range strings.FieldsSeq(values) {
 						must(w.c.Publish(w.ctx(), endpoint, &message.Message{Key: v[:len(v)-1], Body: []byte(v)}))
@@ -185,9 +177,6 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 				set("end", "zinc9")
 				set("work", "tin9")
 				w.hasOnce("end", "gold1 tin9 zinc9")
-				if level == 2 {
-					w.waitsForUpgrade("full the stores behind a link to " + name + " 6")
-				}
 				w.addsEach(w.plans(ofMain, "full keys with newer values behind a link to "+name+" 1"))
 				w.advises(ofMain, "give these up with --store work --without "+name)
 				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
@@ -203,7 +192,7 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 // A newer value waits in the backlog, because the durable gate refuses it.
 func TestWayBackKeepsValuesThatItCannotSee(t *testing.T) {
 	const end = "durables: [{name: latest, type: last-value}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
-	behindLinks(t, end, toEnd, func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, end, toEnd, func(t *testing.T, w *wayBack) {
 		w.pub("more", "gold", "tin")
 		lost := []*client.LostMessage{{Store: "work", ID: 99, Links: []string{"end"}, Message: &message.Message{Key: "tin"}}}
 		if done := w.adds(lost); done.Stored != 1 {
@@ -217,7 +206,7 @@ func TestWayBackKeepsValuesThatItCannotSee(t *testing.T) {
 // Both stores have lost three messages, whose crossing the source had not recorded. The link gets them late, and out of order.
 func TestWayBackStoresLateCopiesOnceBehindLinks(t *testing.T) {
 	const end = "{name: end, endpoint: true, durables: [{name: d, type: standard, message_limit: 9, discard: oldest}]}"
-	atSomeLevels(t, []int{3}, "async", end+", {name: work, "+withDurable, func(_ *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", end+", {name: work, "+withDurable, func(_ *testing.T, w *wayBack) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: work, to: end}]\nendpoints:\n")
 		w.losesUncrossed(func() {
 			w.pub("work", "1", "2", "3")

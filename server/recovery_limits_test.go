@@ -184,42 +184,9 @@ func TestWayBackRetainsWhatHasExpiredInDurables(t *testing.T) {
 	})
 }
 
-// sitesAtLevel2 is a pair of sites as release 0.4.0 has left it.
-func sitesAtLevel2(t *testing.T) *twoSites {
-	r := &twoSites{t: t, configs: map[string]Config{}, nodes: map[string]*node{}}
-	addrs := freeAddresses(t, 2)
-	for _, hold := range []bool{true, false} {
-		for i, name := range []string{"e1", "w1"} {
-			config := r.configs[name]
-			if hold {
-				config = single(t)
-				config.Name, config.Core, config.ListenPeer, config.Data = name, "e1="+addrs[0], addrs[i], t.TempDir()
-			} else {
-				r.nodes[name].stop()
-			}
-			config.HoldLevel = hold
-			r.configs[name] = config
-			r.start(name)
-			r.ready(name)
-		}
-	}
-	e1 := r.nodes["e1"]
-	e1.until("the realm has level 2", func() bool { return e1.realm.RaiseRealm(e1.ctx(), 2, "the test") == nil })
-	r.document = `
-realm: shop
-sites: [{name: east, servers: [e1]}, {name: west, servers: [w1]}]
-clusters:
-  - {name: main, sites: [east, west], standby: async, stores: [{name: flights}]}
-endpoints:
-  - {name: flights, store: flights}
-`
-	e1.apply(r.document)
-	return r
-}
-
 // A publish takes the last room while the recovery looks for some. Its entry is in the log, and waits for the standby site.
 func TestWayBackLosesRaceForRoom(t *testing.T) {
-	atLevels(t, "sync", "{name: work, endpoint: true, "+limitedWork+"}", func(t *testing.T, w *wayBack, level int) {
+	withStandby(t, "sync", "{name: work, endpoint: true, "+limitedWork+"}", func(t *testing.T, w *wayBack) {
 		p := must(w.c.Publisher(w.ctx(), "work"))
 		w.pub("work", "a", "b")
 		w.cut(wan)
@@ -231,7 +198,7 @@ func TestWayBackLosesRaceForRoom(t *testing.T) {
 			t.Errorf("recovered %+v", done)
 		}
 		w.has("work", "a b c", client.OfDurable("few"))
-		w.has("work", map[int]string{2: "a b c", 3: "a b c old"}[level], client.OfDurable("all"))
+		w.has("work", "a b c old", client.OfDurable("all"))
 		w.ack("work", "few", 1)
 		w.adds(lost)
 		w.has("work", "b c old", client.OfDurable("few"))

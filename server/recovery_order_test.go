@@ -15,11 +15,11 @@ const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, messa
 // losesKept lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
 // The list owes all of them to the link to next, as if the old site had stored no confirmation.
 func losesKept(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
-	levels, hub := []int{3}, roomyDurable
-	if end == withDurable { // level 2 sends nothing to a limit
-		levels, hub = []int{2, 3}, end
+	hub := roomyDurable
+	if end == withDurable {
+		hub = end
 	}
-	atSomeLevels(t, levels, "async", "{name: hub, "+hub+", {name: work, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", "{name: hub, "+hub+", {name: work, "+withDurable, func(t *testing.T, w *wayBack) {
 		w.document += links
 		w.redefine("endpoints:\n", localStart+"{name: end, "+end+"]}\nendpoints:\n")
 		w.part()
@@ -90,7 +90,6 @@ func TestWayBackNeedsNoRoomForWhatIsKept(t *testing.T) {
 	})
 }
 
-// Below level 3, the first message waits for all its targets.
 func TestWayBackKeepsOrderBehindAMissingDurable(t *testing.T) {
 	keptAtEnd(t, withDurable, viaHub, "hub", func(_ *testing.T, w *wayBack, lost []*client.LostMessage) {
 		lost[0].Durables = []string{"d", "missing"}

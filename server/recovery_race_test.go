@@ -22,26 +22,10 @@ func (w *wayBack) pubGated(endpoint, key, text string) {
 	must(w.c.Publish(w.ctx(), endpoint, m))
 }
 
-// waitsForUpgrade compares what a plan at level 2 leaves out, and follows its advice.
-//
-//lint:ignore house its callers run in the bubble of atLevels
-func (w *wayBack) waitsForUpgrade(left string) {
-	w.node.t.Helper()
-	if done := w.adds(w.plans(ofMain, left)); done.Stored > 0 {
-		w.node.t.Errorf("level 2 has recovered %+v", done)
-	}
-	w.advises(ofMain, "run perdure realm upgrade")
-	w.until("the realm is upgraded", func() bool {
-		_, err := w.c.Admin().RaiseLevels(w.ctx())
-		return err == nil
-	})
-	time.Sleep(5 * time.Second)
-}
-
 // racing recovers a message of work with the key tin. It has passed the leader's look, and waits before the gate of the store end.
 func racing(t *testing.T, end string, test func(*testing.T, *wayBack)) {
 	t.Parallel()
-	run := func(t *testing.T, w *wayBack, _ int) {
+	run := func(t *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pubGated("work", "tin", "old") })
 		w.pubGated("end", "", "a")
 		if done := w.adds(w.plans(ofMain, "")); done.Stored != 1 || done.NoRoom > 0 {
@@ -53,7 +37,7 @@ func racing(t *testing.T, end string, test func(*testing.T, *wayBack)) {
 	t.Run("link", func(t *testing.T) { behindLinks(t, end, toEnd, run) })
 	t.Run("hub", func(t *testing.T) { behindLinks(t, end, viaHub, run) })
 	t.Run("one cluster", func(t *testing.T) {
-		atSomeLevels(t, []int{3}, "async", "{name: end, endpoint: true, "+end+"}, {name: work, "+withDurable, func(t *testing.T, w *wayBack, _ int) {
+		withStandby(t, "async", "{name: end, endpoint: true, "+end+"}, {name: work, "+withDurable, func(t *testing.T, w *wayBack) {
 			w.redefine("endpoints:\n", workToEnd+"endpoints:\n")
 			w.pubGated("end", "", "a")
 			w.losesUncrossed(func() { w.pubGated("work", "tin", "old") })
@@ -102,7 +86,7 @@ func TestWayBackLosesRaceForRoomBehindLinks(t *testing.T) {
 func TestWayBackLetterLosesRaceForRoom(t *testing.T) {
 	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}, ` + gateDurable + `]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
-	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pubGated("work", "", "old") })
 		w.pubGated("failed", "", "a")
 		time.Sleep(45 * time.Second)
@@ -129,7 +113,7 @@ func TestWayBackStallsNoLinkWithLimits(t *testing.T) {
 		"store":   "byte_limit: 1MiB, durables: [{name: all, type: standard, matcher: {gated: false}}, {name: gate, type: standard, matcher: {gated: true}}]",
 	} {
 		t.Run(name, func(t *testing.T) {
-			behindLinks(t, end, link, func(t *testing.T, w *wayBack, _ int) {
+			behindLinks(t, end, link, func(t *testing.T, w *wayBack) {
 				large := strings.Repeat("a", 600<<10)
 				w.losesUncrossed(func() { w.pubGated("work", "", large) })
 				w.pubGated("end", "", large)
@@ -153,7 +137,7 @@ func TestWayBackStallsNoLinkWithLimits(t *testing.T) {
 func TestWayBackChargesALetterForItsFields(t *testing.T) {
 	const stores = `{name: failed, endpoint: true, durables: [{name: parked, type: standard, byte_limit: 6KiB, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
-	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(t *testing.T, w *wayBack) {
 		var lost []*client.LostMessage
 		for id := range message.ID(3) {
 			m := &message.Message{TTL: 1}
@@ -172,7 +156,7 @@ func TestWayBackChargesEachLetterOfAMessage(t *testing.T) {
 	const retry = "type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}"
 	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 1, discard: oldest}]}, " +
 		"{name: work, endpoint: true, durables: [{name: one, " + retry + ", {name: two, " + retry + "]}"
-	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(_ *testing.T, w *wayBack) {
 		m := &message.Message{TTL: 1, Body: []byte("old")}
 		for range 2 {
 			w.adds([]*client.LostMessage{{Store: "work", ID: 99, Born: -1, Durables: []string{"one", "two"}, Message: m}})
@@ -187,7 +171,7 @@ func TestWayBackKeepsRoomForALetterBeforeALink(t *testing.T) {
 	const stores = `{name: failed, endpoint: true, durables: [` + gateDurable + `]},
       {name: end, endpoint: true, durables: [{name: few, type: standard, message_limit: 2, discard: oldest}]},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
-	atSomeLevels(t, []int{3}, "async", stores, func(_ *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(_ *testing.T, w *wayBack) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: failed, to: end}]\nendpoints:\n")
 		w.losesUncrossed(func() { w.pubGated("work", "", "old") })
 		w.pubGated("failed", "", "a")
@@ -205,7 +189,7 @@ func TestWayBackGivesTheRoomOfALetterOnlyOnce(t *testing.T) {
 	const retry = "endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}"
 	const stores = "{name: failed, endpoint: true, durables: [{name: parked, type: standard, message_limit: 2, discard: oldest}, " + gateDurable + "]}, " +
 		"{name: work, " + retry + ", {name: more, " + retry
-	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(t *testing.T, w *wayBack) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: more, to: failed}]\nendpoints:\n")
 		w.losesUncrossed(func() { w.pubGated("work", "", "old") })
 		w.pubGated("failed", "", "a")
@@ -230,7 +214,7 @@ func TestWayBackGivesTheRoomOfALetterOnlyOnce(t *testing.T) {
 // The backlog of more takes the room of a durable in work, but not that of the link which leads back.
 func TestWayBackChargesABacklogOnlyWhereItGoes(t *testing.T) {
 	const stores = "{name: more, " + withDurable + ", {name: work, endpoint: true, " + limitedWork + "}"
-	atSomeLevels(t, []int{3}, "async", stores, func(t *testing.T, w *wayBack, _ int) {
+	withStandby(t, "async", stores, func(t *testing.T, w *wayBack) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: more, to: work}, "+
 			"{name: down, from: work, to: more, relay: true, message_limit: 3, discard: oldest}]\nendpoints:\n")
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
@@ -248,7 +232,7 @@ func TestWayBackChargesABacklogOnlyWhereItGoes(t *testing.T) {
 
 // The server of hub counts as up, but answers too late. The messages take several steps.
 func TestWayBackWaitsOnceForASlowServer(t *testing.T) {
-	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: hub}]\n", func(t *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: hub}]\n", func(t *testing.T, w *wayBack) {
 		var lost []*client.LostMessage
 		for id := range message.ID(20) { // a step ends before the second copy of a message
 			lost = append(lost, &client.LostMessage{Store: "work", ID: 100 + id, Former: 50 + id/2, Links: []string{"hub"}, Message: &message.Message{}})
@@ -268,14 +252,11 @@ func TestWayBackWaitsOnceForASlowServer(t *testing.T) {
 func TestWayBackFollowsLettersOverLinks(t *testing.T) {
 	const stores = `{name: failed}, {name: end, endpoint: true, retention: {messages: 2}},
       {name: work, endpoint: true, durables: [{name: retry, type: shared, message_ttl: 40s, dead_letter: failed, dead_letter_expired: true}]}`
-	atLevels(t, "async", stores, func(_ *testing.T, w *wayBack, level int) {
+	withStandby(t, "async", stores, func(_ *testing.T, w *wayBack) {
 		w.redefine("endpoints:\n", "links: [{name: up, from: failed, to: end}]\nendpoints:\n")
 		w.losesUncrossed(func() { w.pub("work", "1", "2") })
 		w.pub("end", "a")
 		time.Sleep(45 * time.Second)
-		if level == 2 {
-			w.waitsForUpgrade("full the dead-letter target of durable retry 2")
-		}
 		w.addsEach(w.plans(ofMain, "full the dead-letter target of durable retry 1"))
 		w.has("end", "a 1")
 		w.pub("work", "later")
@@ -286,7 +267,7 @@ func TestWayBackFollowsLettersOverLinks(t *testing.T) {
 
 // Two sources have lost a value of one key. The second must wait for the operator, also while the first is on its way.
 func TestWayBackDropsNoValueOfASecondSource(t *testing.T) {
-	behindLinks(t, "durables: [{name: latest, type: last-value}, "+gateDurable+"]", toEnd, func(_ *testing.T, w *wayBack, _ int) {
+	behindLinks(t, "durables: [{name: latest, type: last-value}, "+gateDurable+"]", toEnd, func(_ *testing.T, w *wayBack) {
 		w.losesUncrossed(func() {
 			w.pubGated("more", "tin", "1")
 			w.pubGated("work", "tin", "2")

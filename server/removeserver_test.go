@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -20,7 +21,7 @@ func TestRemovedServerReturns(t *testing.T) {
 }
 
 func testRemovedServerReturns(t *testing.T) {
-	nodes := atLevel0(t, 1, 1)
+	nodes := ofRelease(t, cluster.NewestLevel, 1, 1)
 	core, s2 := nodes[0], nodes[1]
 	id := s2.process.ServerID()
 	remove := func() (*perdurepb.RemoveServerResponse, error) {
@@ -29,8 +30,8 @@ func testRemovedServerReturns(t *testing.T) {
 	connected := func() bool { down, known := core.peers.Down()[id]; return known && !down }
 	core.until("it is connected", connected)
 	_, err := remove()
-	if e := wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT); !strings.Contains(e.Message, "stop it first") || core.realm.View().Level != 0 {
-		t.Errorf("the realm has level %d after %v", core.realm.View().Level, e)
+	if e := wantReason(t, err, perdurepb.Reason_REASON_INVALID_ARGUMENT); !strings.Contains(e.Message, "stop it first") {
+		t.Error(e)
 	}
 	s2.stop()
 	core.until("it is down", func() bool { return !connected() })

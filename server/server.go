@@ -42,10 +42,6 @@ const Version = version.Next
 type Server struct {
 	rpcs
 
-	// These have no use. They keep programs compiling that name them.
-	UnimplementedMessagesServer perdurepb.UnimplementedMessagesServer
-	UnimplementedAdminServer    perdurepb.UnimplementedAdminServer
-
 	config  Config
 	proxies *proxies.Trusted // a slice would keep programs from comparing a Server
 	parts

@@ -33,7 +33,7 @@ func coreAndAuxiliary(t *testing.T) (core, auxiliary *node) {
 func (n *node) define(document string) {
 	n.t.Helper()
 	n.until("the realm is formed", func() bool { return n.realm.Forming() == nil })
-	apply, err := catalog.Apply{File: "test.yaml", Document: []byte(document), Resize: true}.Encode()
+	apply, err := catalog.Apply{File: "test.yaml", Document: []byte(document)}.Encode()
 	if err != nil {
 		n.t.Fatal(err)
 	}

@@ -38,8 +38,8 @@ func timedDefinition(servers int, keys string) string {
 		"{name: q, endpoint: true, %s durables: [{name: w, type: shared}]}]}]", strings.Join(services, ", "), keys)
 }
 
-// newTimedRealm opens a realm without a definition. It has the newest level, or level 0 as release 0.2.0 has left it.
-func newTimedRealm(t *testing.T, servers int, newest bool) *timedRealm {
+// newTimedRealm opens a realm without a definition.
+func newTimedRealm(t *testing.T, servers int) *timedRealm {
 	r, addrs := &timedRealm{t: t}, freeAddresses(t, 2*servers)
 	var core []string
 	for i := range servers {
@@ -47,14 +47,11 @@ func newTimedRealm(t *testing.T, servers int, newest bool) *timedRealm {
 	}
 	for i := range servers {
 		config := single(t)
-		config.Name, config.Core, config.HoldLevel = fmt.Sprint("s", i+1), strings.Join(core, ","), !newest
+		config.Name, config.Core = fmt.Sprint("s", i+1), strings.Join(core, ",")
 		config.ListenPeer, config.ListenClient = addrs[i], addrs[servers+i]
 		r.nodes = append(r.nodes, r.open(config))
 	}
 	r.nodes[0].until("it is ready", r.nodes[0].Ready)
-	if !newest {
-		r.restart(0)
-	}
 	r.c = must(r.nodes[0].connectTo(strings.Join(addrs[servers:], ",")))
 	t.Cleanup(func() { _ = r.c.Close(t.Context()) }) // the servers may have stopped
 	return r
@@ -79,7 +76,6 @@ func (r *timedRealm) restart(after time.Duration) {
 	}
 	time.Sleep(after)
 	for i, n := range r.nodes {
-		n.config.HoldLevel = false
 		r.nodes[i] = r.open(n.config)
 	}
 	r.nodes[0].until("it is ready", r.nodes[0].Ready)
@@ -129,7 +125,7 @@ func TestClocksMoveNoDuration(t *testing.T) {
 		for _, servers := range []int{1, 3} {
 			t.Run(fmt.Sprint(by, " on ", servers), func(t *testing.T) {
 				testnet.Bubble(t, func(t *testing.T) {
-					r := newTimedRealm(t, servers, true)
+					r := newTimedRealm(t, servers)
 					r.nodes[0].apply(timedDefinition(servers, ""))
 					p := must(r.c.Publisher(t.Context(), "q"))
 					timer := &message.Message{DeliverAfter: 10 * time.Second, TTL: 20 * time.Second}
@@ -165,7 +161,7 @@ func TestClocksMoveNoDuration(t *testing.T) {
 func TestDurationsRunWithALeader(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		r := newTimedRealm(t, 3, true)
+		r := newTimedRealm(t, 3)
 		r.nodes[0].apply(timedDefinition(3, ""))
 		r.publish(&message.Message{DeliverAfter: 10 * time.Minute, TTL: 10*time.Minute + 20*time.Second})
 		for i := range 20 { // the leader logs its time about every 9 s
@@ -180,76 +176,64 @@ func TestDurationsRunWithALeader(t *testing.T) {
 	})
 }
 
-// A server starts once with a clock that is ahead. Its backup restores, its stores move, and time passes. Below level 2,
-// the status reports the wrong time until the operator raises the level.
+// A server starts once with a clock that is ahead. Its backup restores, its stores move, and time passes.
 func TestClockThatWasAhead(t *testing.T) {
 	t.Parallel()
-	for _, newest := range []bool{false, true} {
-		t.Run(fmt.Sprint("newest ", newest), func(t *testing.T) {
-			testnet.Bubble(t, func(t *testing.T) {
-				r := newTimedRealm(t, 1, newest)
-				r.nodes[0].apply(timedDefinition(1, ""))
-				for _, ahead := range []time.Duration{24 * time.Hour, 0} {
-					r.set(ahead)
-					r.restart(0)
-					r.publish(&message.Message{TTL: time.Hour})
-				}
-				dir := filepath.Join(t.TempDir(), "backup")
-				must(backup.Create(t.Context(), r.c, dir))
-				must(r.c.Admin().SuspendCluster(t.Context(), "main"))
-				must(r.c.Admin().ApplyRealm(t.Context(), []byte(timedDefinition(1, "durability: async,")), "test.yaml"))
-				r.nodes[0].until("the store has moved", func() bool { return r.c.Admin().ResumeCluster(t.Context(), "main") == nil })
-				r.after(0, 2, 0)
-				r.nodes[0].stop()
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 1)
+		r.nodes[0].apply(timedDefinition(1, ""))
+		for _, ahead := range []time.Duration{24 * time.Hour, 0} {
+			r.set(ahead)
+			r.restart(0)
+			r.publish(&message.Message{TTL: time.Hour})
+		}
+		dir := filepath.Join(t.TempDir(), "backup")
+		must(backup.Create(t.Context(), r.c, dir))
+		must(r.c.Admin().SuspendCluster(t.Context(), "main"))
+		must(r.c.Admin().ApplyRealm(t.Context(), []byte(timedDefinition(1, "durability: async,")), "test.yaml"))
+		r.nodes[0].until("the store has moved", func() bool { return r.c.Admin().ResumeCluster(t.Context(), "main") == nil })
+		r.after(0, 2, 0)
+		r.nodes[0].stop()
 
-				r = newTimedRealm(t, 1, newest)
-				must(must(backup.Read(dir)).Restore(t.Context(), r.c))
-				r.settle(client.Ack(r.take(0).Receipt()))
-				r.settle(client.Nack(r.take(0).Receipt(), time.Second, ""))
-				r.after(3*time.Second, 1, 0)
-				if got := r.problems(); strings.Contains(got, "ahead of the clocks") == newest {
-					t.Errorf("the problems are %q", got)
-				}
-				must(r.c.Admin().RaiseLevels(t.Context()))
-				r.publish(&message.Message{})
-				if r.after(0, 2, 0); r.problems() != "" {
-					t.Errorf("after the upgrade: %s", r.problems())
-				}
-				r.after(50*time.Minute, 2, 0)
-				r.after(11*time.Minute, 1, 0)
-			})
-		})
-	}
+		r = newTimedRealm(t, 1)
+		must(must(backup.Read(dir)).Restore(t.Context(), r.c))
+		r.settle(client.Ack(r.take(0).Receipt()))
+		r.settle(client.Nack(r.take(0).Receipt(), time.Second, ""))
+		r.after(3*time.Second, 1, 0)
+		must(r.c.Admin().RaiseLevels(t.Context()))
+		r.publish(&message.Message{})
+		if r.after(0, 2, 0); r.problems() != "" {
+			t.Errorf("after the restore: %s", r.problems())
+		}
+		r.after(50*time.Minute, 2, 0)
+		r.after(11*time.Minute, 1, 0)
+	})
 }
 
 // A worker could not extend its lease while the servers were down. It has client_timeout to do so afterwards.
 func TestLeaseOutlastsOutage(t *testing.T) {
 	t.Parallel()
-	for _, newest := range []bool{false, true} {
-		t.Run(fmt.Sprint("newest ", newest), func(t *testing.T) {
-			testnet.Bubble(t, func(t *testing.T) {
-				r := newTimedRealm(t, 1, newest)
-				r.nodes[0].apply(timedDefinition(1, ""))
-				r.publish(&message.Message{})
-				m := r.take(10 * time.Second)
-				time.Sleep(9 * time.Second)
-				r.publish(&message.Message{DeliverAfter: time.Hour}) // the log has that time now
-				r.restart(time.Minute)
-				time.Sleep(3 * time.Second)
-				r.settle(client.Extend(m.Receipt(), time.Second))
-				if again := r.take(0); again.ID() != m.ID() || again.FailedDeliveries() != 1 {
-					t.Errorf("message %v comes with %d failures", again.ID(), again.FailedDeliveries())
-				}
-			})
-		})
-	}
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 1)
+		r.nodes[0].apply(timedDefinition(1, ""))
+		r.publish(&message.Message{})
+		m := r.take(10 * time.Second)
+		time.Sleep(9 * time.Second)
+		r.publish(&message.Message{DeliverAfter: time.Hour}) // the log has that time now
+		r.restart(time.Minute)
+		time.Sleep(3 * time.Second)
+		r.settle(client.Extend(m.Receipt(), time.Second))
+		if again := r.take(0); again.ID() != m.ID() || again.FailedDeliveries() != 1 {
+			t.Errorf("message %v comes with %d failures", again.ID(), again.FailedDeliveries())
+		}
+	})
 }
 
 // Delays cross a link as delays, also those that were published while the clocks were wrong.
 func TestLinkKeepsDelays(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		r := newTimedRealm(t, 1, true)
+		r := newTimedRealm(t, 1)
 		r.nodes[0].apply(timedDefinition(1, "") + "\nlinks: [{name: l, from: [other], to: q}]")
 		must(r.c.Admin().PauseLink(t.Context(), "l"))
 		r.set(year)
@@ -271,37 +255,33 @@ func TestLinkKeepsDelays(t *testing.T) {
 // A state that was saved while the clocks were ahead has the greater time. --load takes the later one all the same.
 func TestStartLoadAfterClockWasAhead(t *testing.T) {
 	t.Parallel()
-	for _, newest := range []bool{false, true} {
-		t.Run(fmt.Sprint("newest ", newest), func(t *testing.T) {
-			testnet.Bubble(t, func(t *testing.T) {
-				r := newTimedRealm(t, 3, newest)
-				r.nodes[0].apply(timedDefinition(3, ""))
-				save := func(i int) {
-					r.publish(&message.Message{})
-					time.Sleep(time.Second)
-					r.nodes[i].save(&perdurepb.SaveClusterRequest{Service: fmt.Sprint("main-", i+1), ToServer: true, Online: true})
-				}
-				r.set(year)
-				r.restart(0)
-				save(0)
-				r.set(0)
-				must(r.c.Admin().RaiseLevels(t.Context()))
-				save(1)
-				r.nodes = afresh(t, r.nodes, true)
-				r.nodes[0].apply(timedDefinition(3, ""))
-				r.nodes[0].wantStates("main.main-1.state.loaded")
-				r.nodes[1].wantStates("main.main-2.state.loaded")
-				r.after(time.Second, 2, 0)
-			})
-		})
-	}
+	testnet.Bubble(t, func(t *testing.T) {
+		r := newTimedRealm(t, 3)
+		r.nodes[0].apply(timedDefinition(3, ""))
+		save := func(i int) {
+			r.publish(&message.Message{})
+			time.Sleep(time.Second)
+			r.nodes[i].save(&perdurepb.SaveClusterRequest{Service: fmt.Sprint("main-", i+1), ToServer: true, Online: true})
+		}
+		r.set(year)
+		r.restart(0)
+		save(0)
+		r.set(0)
+		must(r.c.Admin().RaiseLevels(t.Context()))
+		save(1)
+		r.nodes = afresh(t, r.nodes, true)
+		r.nodes[0].apply(timedDefinition(3, ""))
+		r.nodes[0].wantStates("main.main-1.state.loaded")
+		r.nodes[1].wantStates("main.main-2.state.loaded")
+		r.after(time.Second, 2, 0)
+	})
 }
 
 // A window opens and closes when the clocks are set across its edges.
 func TestWindowFollowsTheClocks(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		r := newTimedRealm(t, 1, true)
+		r := newTimedRealm(t, 1)
 		clock := func(after time.Duration) string { return r.now().UTC().Add(after).Format(time.TimeOnly) }
 		r.nodes[0].apply(timedDefinition(1, fmt.Sprintf("read_write: [{from: %q, to: %q}],", clock(2*time.Hour), clock(4*time.Hour))))
 		for _, ahead := range []time.Duration{0, 3 * time.Hour, 0} {
@@ -339,36 +319,5 @@ func TestDurationsWaitForTheStandby(t *testing.T) {
 			t.Error("the lease does not end")
 		}
 		r.after(15*time.Second, 1, 0)
-	})
-}
-
-// A cluster below level 2 is a day ahead, so its delays are delivery times of tomorrow. They must not wait for that day
-// when the level rises, or when a new realm restores them.
-func TestDelaysOfAWrongTimeOutlastItsCorrection(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, func(t *testing.T) {
-		r := newTimedRealm(t, 1, false)
-		r.nodes[0].apply(timedDefinition(1, ""))
-		r.set(24 * time.Hour)
-		r.restart(0)
-		r.publish(&message.Message{})
-		r.set(0)
-		r.publish(&message.Message{DeliverAfter: time.Minute}, &message.Message{DeliverAfter: 30 * time.Second})
-		dir := filepath.Join(t.TempDir(), "backup")
-		must(backup.Create(t.Context(), r.c, dir))
-		for _, correct := range []func(){
-			func() { must(r.c.Admin().RaiseLevels(t.Context())) },
-			func() {
-				r.nodes[0].stop()
-				r = newTimedRealm(t, 1, true)
-				must(must(backup.Read(dir)).Restore(t.Context(), r.c))
-			},
-		} {
-			correct()
-			r.restart(0)
-			r.after(25*time.Second, 3, 2)
-			r.after(10*time.Second, 3, 1)
-			r.after(30*time.Second, 3, 0)
-		}
 	})
 }

@@ -106,28 +106,6 @@ func testPublisherDemandsThatMessagesAreWanted(t *testing.T) {
 	}
 }
 
-func TestDemandsWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	testnet.Bubble(t, testDemandsWaitForTheUpgrade)
-}
-
-func testDemandsWaitForTheUpgrade(t *testing.T) {
-	n := startAtLevel0(t, replace(t, pickyRealm, " unwanted: refuse,", ""))
-	c, ctx := clientOf(t, n), n.ctx()
-	_, publisher := c.Publisher(ctx, "orders", client.MustBeWanted())
-	_, transaction := c.Tx().MustBeWanted().Publish("orders", about("orders.eu")).Commit(ctx)
-	_, definition := n.admin.ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{Document: []byte(pickyRealm)})
-	for _, err := range []error{publisher, transaction, definition} {
-		if err == nil || !strings.Contains(err.Error(), "needs level 2, which waits for perdure realm upgrade") {
-			t.Errorf("below the level: %v", err)
-		}
-	}
-	must(c.PublishTo(ctx, "orders.us", about("orders.us")))
-	if s := must(c.Admin().Store(ctx, "orders")); s.Unwanted != 1 {
-		t.Errorf("below the level, the store counts %d messages", s.Unwanted)
-	}
-}
-
 func TestUnwantedMessagesAreCountedAcrossLeaders(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, testUnwantedMessagesAreCountedAcrossLeaders)

@@ -58,7 +58,6 @@ func (b *budget) spend(others int) { b.runs, b.others = b.runs+1, b.others+other
 type alarms struct {
 	running, time int64
 	behind        bool // the last Advance has used up its steps
-	strained      bool // there was work that only LevelCalendar bounds; Forecast tells the leader
 }
 
 // alarm notes that something is due in s at a time of the store.
@@ -151,7 +150,6 @@ func (m *Machine) advanceTo(c *statepb.Advance) (Result, error) {
 			return Result{}, err
 		}
 	}
-	m.alarms.strained = m.alarms.strained || work.others > 4*expireWork
 	if work.expiry != nil {
 		m.spent(*work.expiry)
 		m.alarms.behind = work.shares > 0 || !work.mayExpire()

@@ -13,9 +13,6 @@ import (
 // only those unknown keys that it may have forgotten.
 
 const (
-	// LevelAutomaticKeys lets a store evict automatic keys. Below it, they count as other publish keys do.
-	LevelAutomaticKeys Level = 2
-
 	// maxKeyAhead is how far the time of an automatic key may be ahead of T, in milliseconds. A later one counts as a chosen
 	// key: after its eviction, the store would refuse the keys of all clients whose clocks are right.
 	maxKeyAhead = 5000

@@ -17,9 +17,6 @@ import (
 //
 // For example, rio recovers tin=1, and hq gets tin=9 before the link brings that. The last-value durable of hq keeps 9, and its books get both.
 
-// LevelBelated marks recovered messages, and adds the Forward that carries the mark.
-const LevelBelated Level = 3
-
 // belated says on which ways a message keeps its mark. Each value includes the lower ones.
 type belated uint8
 

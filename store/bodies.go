@@ -13,9 +13,6 @@ import (
 // with one message counts with its body for the limits of durables. For the store and its retention, it counts with its stored size.
 // For example, a body of 80 bytes takes 80 of its queue's limit, and about 210 of the virtual host's.
 
-// LevelBodies makes the limits of queues count bodies. A message from before that level keeps its weight.
-const LevelBodies Level = 5
-
 // countsBodies reports whether the durables of s count the bodies of new messages.
 func (m *Machine) countsBodies(s *storeState) bool {
 	if m.level < LevelBodies || !storename.MayHaveQueues(s.spec.name) {

@@ -16,9 +16,6 @@ import (
 // Invariant: chores are replicated state, with pages. A saved state has none: it lacks what was deleted, and the
 // cluster that loads it finds what passes a limit. Chores rest in a suspended cluster and in a sealed store, whose saved states must not change.
 
-// LevelPieces lets deletions, changed limits and expiry work in pieces.
-const LevelPieces Level = 3
-
 // choreKind says what a chore does. The numbers are part of the state.
 type choreKind uint8
 

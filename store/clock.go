@@ -13,9 +13,6 @@ import (
 // and delivery times their meaning. R is the running time, in which all durations count. R runs only while the cluster has a
 // leader and is not suspended, and no wall clock affects it. Below LevelSteady, clock_level1.go says how both advance.
 
-// LevelSteady separates R from T, and adds the command Delays. It equals cluster.LevelSteady.
-const LevelSteady Level = 2
-
 // clock is the time of one store, from which durations are measured. It runs as R does, and continues when
 // the state is loaded elsewhere. So a message keeps the rest of its time to live.
 //

@@ -21,9 +21,6 @@ import (
 // For example, a server closes a store in revision 7, finds it empty, and stalls. The cluster's leader
 // makes the realm count a change, and then reopens the store. When the server continues, the realm refuses its definition.
 
-// LevelClose adds the commands CloseStores and ReopenStores.
-const LevelClose Level = 5
-
 // RealmState names a state of the realm: its revision, and its count of other changes.
 type RealmState struct{ Revision, Changes uint64 }
 

@@ -12,9 +12,6 @@ import (
 // frees them: the leader copies the batches of a sparse entry into a Compact, without the content of
 // their dead messages. A batch keeps its ids, its stamp and its accounted size. Only its place changes.
 
-// LevelCompact adds the command Compact, and compacted batches in saved states.
-const LevelCompact Level = 1
-
 // The bounds of one call of [Machine.Sparse].
 const (
 	sweepWork = 16 << 10 // batches and pending sets that it looks at: about a millisecond

@@ -15,19 +15,9 @@ import (
 // calendar of each, and one of delays. Messages that wait for their time are pending like others; only the
 // dispatchers skip them. A durable has one more calendar, of messages whose delivery failed.
 
-// LevelCalendar keeps the calendars of stores on sheets, and lets an Advance count durables and keys
-// as work.
-const LevelCalendar Level = 1
-
-// LevelFineExpiry gives the calendar a finer grain for times to live of at most [BriefTTL].
-const LevelFineExpiry Level = 2
-
 // BriefTTL is the longest time to live that ends without the grain of alarms, in nanoseconds. For longer ones, the delay
 // matters less than the number of runs and Advances.
 const BriefTTL = 10e9
-
-// maxDayRuns is how many runs a calendar of a store may have before it needs [LevelCalendar].
-const maxDayRuns = 32768
 
 // waits are messages that may not be delivered before a time.
 type waits struct {
@@ -168,7 +158,6 @@ func (m *Machine) note(c *durable.Calendar, at int64, first, last message.ID) in
 	if m.level >= LevelCalendar {
 		return c.Append(at, first, last)
 	}
-	m.alarms.strained = m.alarms.strained || c.Len() >= maxDayRuns
 	return c.Add(at, first, last)
 }
 

@@ -104,9 +104,6 @@ func (m *Machine) dropDurable(d *durableState) error {
 	if err := m.releaseAll(d); err != nil {
 		return err
 	}
-	if d.keyed() && d.store.newest() != 0 {
-		m.droppedKeys = d.name
-	}
 	if d.replaying() {
 		m.releaseHeld(d.store)
 	}

@@ -10,9 +10,6 @@ import "encoding/binary"
 // a store gets 1,000 keys a second, and is to keep 2,000. It keeps the 5,000 of the last five seconds.
 
 const (
-	// LevelEvictKeys adds the command EvictKeys.
-	LevelEvictKeys Level = 3
-
 	evictKeysLen = 1 + 8 + 8
 	// sparedKeyAge is the age below which the command spares a key, in milliseconds before T.
 	sparedKeyAge = 5000

@@ -19,9 +19,6 @@ import (
 // A promoted standby has lost the end of its log too, but keeps its state. Its stores fork in place.
 
 const (
-	// LevelFork adds the command Fork, and lets a load record where the ids of its file end.
-	LevelFork Level = 1
-
 	// EpochGap is the distance between the epochs of two forks. A load that replaces a store takes
 	// one of the epochs between them.
 	EpochGap = 8

@@ -13,9 +13,6 @@ import (
 // have the holders, too, because clients continue when their store moves.
 
 const (
-	// LevelHolders adds the commands Holder and Mark.
-	LevelHolders Level = 1
-
 	// MaxHolders is how many holders a durable lists.
 	MaxHolders = 1 << 17
 

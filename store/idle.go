@@ -10,9 +10,6 @@ import "encoding/binary"
 //
 // For example, the last subscriber leaves, 5,000 messages arrive, and the server restarts. None of them is a redelivery.
 
-// LevelIdle adds the command Idle.
-const LevelIdle Level = 4
-
 const idleLen = 1 + 8
 
 // AppendIdle appends an Idle, which needs [LevelIdle].

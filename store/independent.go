@@ -15,9 +15,6 @@ import (
 //
 // For example, a program sets tin to 7 in the map stock, and to 3300 in the map price. Each map keeps its value, and no worker gets either.
 
-// LevelIndependentMaps lets a definition make the maps of a store independent.
-const LevelIndependentMaps Level = 4
-
 // refile files d anew if the rules have made it independent, or have ended that. It keeps its values.
 func (m *Machine) refile(d *durableState) {
 	independent := d.options.Kind == durable.KindMap && m.rules.independent[d.store.id]

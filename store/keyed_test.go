@@ -369,16 +369,3 @@ func BenchmarkKeys(b *testing.B) {
 	})
 	b.ReportMetric(kept/newest, "log/newest")
 }
-
-// A suspended cluster skips revisions, so one command can replace a map. The level must rise before it.
-func TestForecastOfAReplacedMap(t *testing.T) {
-	p := newKeyPlayer(t, 1)
-	p.put("a")
-	for id, raises := range map[uint64]bool{10: false, 11: true} {
-		s := &statepb.Store{Id: 1, Name: "flights", Durables: []*statepb.Durable{keyedDurable(id, "table", durable.KindMap)}}
-		command := AppendDefine(nil, &statepb.Deploy{Revision: 3, Stores: []*statepb.Store{s}}, &statepb.RuleSet{})
-		if needs := new(Forecast).Propose(p.m, command, nil); (needs != "") != raises {
-			t.Errorf("a definition with map %d needs the level for %q", id, needs)
-		}
-	}
-}

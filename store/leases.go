@@ -16,9 +16,6 @@ import (
 // told, and how long it still runs.
 
 const (
-	// LevelLeases adds the command Lease.
-	LevelLeases Level = 1
-
 	// Rejected stands in the place of a lease for messages that their taker has rejected. It has no end.
 	Rejected = 1
 
@@ -292,9 +289,6 @@ func (m *Machine) Leases(v Durable, first, last message.ID, yield func(Lease)) {
 		}
 	}
 }
-
-// LevelRejected makes a transaction fail that acknowledges a rejected message, even before that has become a dead letter.
-const LevelRejected Level = 2
 
 // rejected reports whether a lease has rejected a message of r. It is false below LevelRejected.
 func (m *Machine) rejected(d *durableState, r Range) (found bool) {

@@ -1,9 +1,5 @@
 package store
 
-// LevelSafe has the safe defaults: a store for the failed messages of durables that name none, links and retentions that
-// refuse at their limit, own limits that refuse unless they name discard: oldest, and the refusal of a replay that would fill its store.
-const LevelSafe Level = 5
-
 // LetterStore returns the store to which the durable moves its failed messages, or 0 if it deletes them.
 func (m *Machine) LetterStore(v Durable) uint64 {
 	d := v.d

@@ -17,12 +17,6 @@ import (
 // each destination, the outlet. This file has the source's side, and link_forward.go the destination's.
 // docs/internals/links.md explains the protocol.
 
-// LevelLinks adds the links of a Define, and the commands Forward and SettleLink.
-const LevelLinks Level = 1
-
-// LevelResend gives the messages that a link sends again a reprieve from its limits.
-const LevelResend Level = 2
-
 // outletBits are set in the ids of outlets. The rest is a hash of the two stores.
 const outletBits = allBit | 1<<61
 
@@ -39,7 +33,7 @@ func (d *durableState) relays(from string) bool { return d.link.GetRelay() && d.
 // planOutlets adds the outlets of a store's links. seen holds the ids of the other durables.
 func (p *plannedStore) planOutlets(m *Machine, links []*statepb.Link, seen map[uint64]bool) error {
 	if m.level < LevelLinks {
-		return nil // release 0.2.0 overlooks them
+		return nil // level 0 overlooks them
 	}
 	for _, l := range links {
 		id := outletID(p.id, l.To)

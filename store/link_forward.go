@@ -17,7 +17,7 @@ const MaxInlets = 2048
 // Forward is a command that stores a batch which a link has brought. It does so only if After is the last
 // position that the store has of that source. So nothing is stored twice, and a batch that is lost or
 // refused stops those behind it. Without a batch, it changes nothing, and its result has [Result.Positions].
-// If such a question has an origin that the store does not know, a zero position ends them. Release 0.3.0 ignores that origin.
+// If such a question has an origin that the store does not know, a zero position ends them.
 //
 // If the store knows all messages by their origin, only the position moves. If it knows only some, the
 // result is [SequenceReused], and the sender must cut the batch.

@@ -134,9 +134,6 @@ func (m *Machine) planAdoption(g *staging, floor int) ([]adoption, Result) {
 	return plan, Result{}
 }
 
-// LevelLossless lets the sessions of publishers outlast a load that keeps the lineage and all ids of a used store.
-const LevelLossless Level = 4
-
 // continues reports whether a loaded store ends where the one ends that it replaces, in the same history.
 func (m *Machine) continues(t *target, to, from *storeState) bool {
 	return m.level >= LevelLossless && t.history.lineage != 0 && to.newest() == newest(from.last(), t.history.forks)
@@ -150,9 +147,6 @@ func (s *storeState) heir(name string) *durableState {
 	}
 	return nil
 }
-
-// LevelKeepsDurables lets dynamic durables keep their ids through a load that loses nothing. Their watchers would take a new id for a deletion.
-const LevelKeepsDurables Level = 5
 
 // namesake returns the dynamic durable of s that is the same as a loaded one, or nil.
 func (s *storeState) namesake(loaded *durableState) *durableState {

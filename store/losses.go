@@ -6,9 +6,6 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
 
-// LevelChangeKeeps lets a ChangeDurable depend on the durable's backlog.
-const LevelChangeKeeps Level = 5
-
 // RulesWith returns the rules that would be in force if the durable had these encoded own rules, and its [Machine.LetterStore].
 func (m *Machine) RulesWith(v Durable, own []byte) (_ *statepb.Rules, letters uint64, _ error) {
 	d := &durableState{id: v.d.id, store: v.d.store, dynamic: v.d.dynamic, template: v.d.template, options: v.d.options}

@@ -15,9 +15,6 @@ import (
 // with a limit of 3 has 2 messages, such a transaction with 2 more fails with StoreFull.
 // If it recovers messages, the same holds for retention, and the store gives up no retained message for them.
 
-// LevelOnlyAdds gives Transact.OnlyAdds its effect.
-const LevelOnlyAdds Level = 3
-
 // additions has what the batches of a transaction add to each durable with limits. It is for look-ups only.
 type additions map[*durableState]volume
 

@@ -8,12 +8,6 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// LevelOperators adds lists and operators to the matchers of durables. Below it they do not parse.
-const LevelOperators Level = 1
-
-// LevelTests adds the operators exists and truthy. From it on, a leader stores a bare true or false of a new matcher as truthy.
-const LevelTests Level = 5
-
 // canonical is [durable.Options.Canonical] with the matchers of the present level. Commands must use
 // it. Pages need not, because only a command puts a matcher there.
 func (m *Machine) canonical(o durable.Options) (durable.Options, *message.Matcher, error) {
@@ -38,16 +32,14 @@ func LevelOfMatcher(matcher string) Level {
 	return 0
 }
 
-// LevelOfMatchers returns the level that the matchers of a definition need, and a durable that needs it.
-func LevelOfMatchers(definition *statepb.Deploy) (level Level, durable string) {
+// LevelOfMatchers returns the level that the matchers of a definition need.
+func LevelOfMatchers(definition *statepb.Deploy) (level Level) {
 	for _, s := range definition.GetStores() {
 		for _, d := range s.Durables {
-			if needs := LevelOfMatcher(d.Matcher); needs > level {
-				level, durable = needs, d.Name
-			}
+			level = max(level, LevelOfMatcher(d.Matcher))
 		}
 	}
-	return level, durable
+	return level
 }
 
 // tooManyUnindexed returns why s cannot have a further durable with this matcher, or "".

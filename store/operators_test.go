@@ -57,7 +57,7 @@ func TestOperatorsNeedTheirLevel(t *testing.T) {
 			t.Errorf("%s: %s", Command(c.command), got.Detail)
 		}
 	}
-	if level, name := LevelOfMatchers(definition(2)); level != LevelOperators || name != "eu" {
+	if LevelOfMatchers(definition(2)) != LevelOperators {
 		t.Error("the definition does not need the level")
 	}
 	r.want(OK, AppendRaise(nil, LevelOperators))

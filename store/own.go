@@ -89,9 +89,6 @@ func AppendChangeDurable(dst []byte, c *statepb.ChangeDurable) []byte {
 	return appendProto(dst, kindChangeDurable, c)
 }
 
-// LevelChangeIf lets a ChangeDurable have a condition.
-const LevelChangeIf Level = 3
-
 // changeDurable applies a ChangeDurable, either completely or not at all.
 func (m *Machine) changeDurable(c *statepb.ChangeDurable) Result {
 	d := m.byID[c.Durable]

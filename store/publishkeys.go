@@ -18,9 +18,6 @@ import (
 // the newest page changes, and the oldest one expires as a whole.
 
 const (
-	// LevelPublishKeys lets a transaction have a publish key.
-	LevelPublishKeys Level = 1
-
 	// PublishKeyWindow is how long a store remembers a key at least, in nanoseconds of its time.
 	PublishKeyWindow = 10 * 60e9
 	// PublishKeySlack is how much longer it may remember one: a page takes keys for so long.

@@ -16,12 +16,6 @@ import (
 // The leader delivers each rank in order, so each has its own watermark and marks. With one watermark, a single
 // urgent message would make the next leader report the whole backlog before it as possibly delivered.
 
-// LevelQueues adds priorities, the rules of condemn.go and refusal.go, and their commands.
-const LevelQueues Level = 2
-
-// LevelManyRanks lets a durable have more than usualRanks.
-const LevelManyRanks Level = 3
-
 // usualRanks is the number of ranks if the rules name only their field.
 const usualRanks = 32
 

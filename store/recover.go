@@ -17,10 +17,6 @@ import (
 // recovers none twice. They keep their origins, so a link neither brings nor delivers them a second time.
 // remains.go reads the saved state.
 
-// LevelRecover lets a transaction recover messages and deletions. For that, a store keeps the origins of all messages
-// that links have brought, and records what links bring after a fork.
-const LevelRecover Level = 2
-
 // LostMessage describes a message that a fork has cut off, or the deletion of a key.
 type LostMessage struct {
 	ID       message.ID        `json:"id"`

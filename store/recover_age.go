@@ -13,9 +13,6 @@ import (
 // Both sites may have run at once, so the time since the stamp bounds the sum.
 // If the store has no time of the fork, the age is that bound without the pauses that the store's clock remembers.
 
-// LevelForkTime lets the clock of a store record its last fork in place.
-const LevelForkTime Level = 3
-
 // forkTime says at which time of a store a fork has ended an epoch.
 type forkTime struct {
 	known bool

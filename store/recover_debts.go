@@ -18,9 +18,6 @@ import (
 // The next fork may cut off these copies, and the operator may recover them and message 7 in any order. So all records have the id 7.
 // Invariant: a store has either given a message to all of its targets at once, or has a record of each target that has got it.
 
-// LevelDebts gives the fields Served, Pays, Former and Unretained of a Recovery their effect.
-const LevelDebts Level = 3
-
 // Original returns the id under which a fork first cut the message off.
 func (l LostMessage) Original() message.ID { return cmp.Or(l.Former, l.ID) }
 

@@ -14,9 +14,6 @@ import (
 // and a durable begins at 1. If 20 more arrive before the search, the retention has 120 for that moment. The search begins with the oldest
 // messages, so the moment is short. The leader checks the start before it proposes the replay, so the machine checks once more.
 
-// LevelHold keeps that invariant.
-const LevelHold Level = 5
-
 // unsearched returns the first id that a replay in s has still to search, or the highest id. The retention keeps the messages from there on.
 func (m *Machine) unsearched(s *storeState) message.ID {
 	first := ^message.ID(0)

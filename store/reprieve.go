@@ -1,18 +1,11 @@
 package store
 
 import (
-	"fmt"
-
-	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 )
 
 // Replayed messages are old, and there may be many. So the rules of a durable would delete them at once,
 // or delete new messages in their place. A reprieve prevents both.
-
-// LevelRewind gives each rewind a reprieve. A rewind also keeps the rest of a replay that is under way,
-// and a purge ends the part of a replay that it covers.
-const LevelRewind Level = 1
 
 // reprieve says how the rules of a durable apply since it was rewound. Its limits count only the
 // messages after last. For the messages from first on, its time to live begins at since at the earliest.
@@ -105,27 +98,3 @@ func (m *Machine) skip(d *durableState, last message.ID) {
 
 // replaying reports whether a replay of d is under way.
 func (d *durableState) replaying() bool { return d.ext != nil && d.ext.record.replay.next != 0 }
-
-// RewindNeeds returns what needs [LevelRewind], if a rewind might lose messages without that level.
-// Otherwise it returns "".
-func (m *Machine) RewindNeeds(durable uint64, start *statepb.Start) string {
-	d := m.byID[durable]
-	if m.level >= LevelRewind || d == nil || d.keyed() || m.retained(d.store) == nil {
-		return ""
-	}
-	s, from := d.store, d.store.position(start)
-	if d.replaying() && d.ext.record.replay.next < from {
-		return fmt.Sprintf("a rewind of durable %q during its replay", d.name)
-	}
-	first, _, ok := m.retained(s).pending.NextRun(from)
-	if !ok {
-		return ""
-	}
-	if !s.held().within(volume{d.rules.GetMessageLimit(), d.rules.GetByteLimit()}) {
-		return fmt.Sprintf("a rewind beyond the limits of durable %q", d.name)
-	}
-	if b, ok := s.index.get(first); ok && d.rules.GetMessageTtl() > 0 && s.born(b)+d.rules.MessageTtl <= m.now(s) {
-		return fmt.Sprintf("a rewind beyond the message_ttl of durable %q", d.name)
-	}
-	return ""
-}

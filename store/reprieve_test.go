@@ -141,54 +141,10 @@ func TestCommandsDuringAReplay(t *testing.T) {
 				r := newReplayRig(t, Level(level), noRules)
 				r.rewindTo(3)
 				r.want(OK, AppendBackfill(nil, &statepb.Backfill{Durable: 10, Next: 3, End: 5, All: true}))
-				if needs := new(Forecast).Propose(r.m, tc.command, nil); needs == "" {
-					t.Error("the leader does not raise the level")
-				}
 				r.want(OK, tc.command)
 				r.replay(7, nil)
 				r.wantPending(10, want...)
 			}
 		})
-	}
-}
-
-// The leader raises the level only if that changes a rewind. It must refuse fewer rewinds than that if
-// it cannot.
-func TestRewindNeedsTheLevel(t *testing.T) {
-	earliest := &statepb.Start{Id: 1}
-	rewind := AppendRewind(nil, 10, earliest)
-	create := AppendCreateDurableFrom(nil, &statepb.CreateDurable{Store: 1, Name: "new", Kind: 1, Template: "t"}, earliest)
-	for name, tc := range map[string]struct {
-		rules         func() *statepb.Rules
-		raises, needs bool
-	}{
-		"no rules":     {noRules, false, false},
-		"short life":   {livesAMinute, true, true},
-		"long life":    {func() *statepb.Rules { return &statepb.Rules{MessageTtl: int64(time.Hour)} }, true, false},
-		"few messages": {func() *statepb.Rules { return &statepb.Rules{MessageLimit: 19} }, true, true},
-		"all messages": {func() *statepb.Rules { return &statepb.Rules{MessageLimit: 20} }, true, false},
-		"few bytes":    {func() *statepb.Rules { return &statepb.Rules{ByteLimit: 100} }, true, true},
-	} {
-		r := newReplayRig(t, 0, tc.rules)
-		r.pass(2 * time.Minute)
-		for _, command := range [][]byte{rewind, create} {
-			if needs := new(Forecast).Propose(r.m, command, nil); (needs != "") != tc.raises {
-				t.Errorf("%s: %s raises the level for %q, want %v", name, Command(command), needs, tc.raises)
-			}
-		}
-		if needs := r.m.RewindNeeds(10, earliest); (needs != "") != tc.needs {
-			t.Errorf("%s: the level is needed for %q, want %v", name, needs, tc.needs)
-		}
-	}
-
-	r, f := newReplayRig(t, 0, noRules), new(Forecast)
-	f.Propose(r.m, rewind, nil)
-	f.Applied(r.m, rewind, r.want(OK, rewind))
-	if r.m.RewindNeeds(10, &statepb.Start{Id: 2}) == "" {
-		t.Error("a rewind may cut a replay short")
-	}
-	r.replay(100, nil)
-	if first, second := f.Propose(r.m, rewind, nil), f.Propose(r.m, rewind, nil); first != "" || second == "" {
-		t.Errorf("two rewinds on their way raise the level for %q and %q, want only the second", first, second)
 	}
 }

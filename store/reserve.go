@@ -7,9 +7,6 @@ package store
 // No such transaction takes the store beyond limit and reserve, and other publishers wait
 // until the store is within its limits again. With message_limit 80, workers can turn 80 jobs into 90 results.
 
-// LevelReserve gives Transact.UseReserve its effect.
-const LevelReserve Level = 3
-
 // The ends of the refusals of a transaction that has asked for the reserve.
 const (
 	reserveUsedUp  = ", and the reserve for workers is used up"

@@ -9,9 +9,6 @@ import "math"
 // store of the example continues with 3:1. Nothing is left that knows of another restore of the same file, so only the lineage
 // tells two of these apart. A random epoch would too, but from epoch 32 on, jq and JavaScript round an id to that of another message.
 
-// LevelRestore gives LoadCommit.Floor its effect.
-const LevelRestore Level = 5
-
 // restoreGap passes the epochs of two loads that the lost servers may have made after the backup. Their next fork is [EpochGap] away.
 const restoreGap = 3
 

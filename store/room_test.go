@@ -203,36 +203,3 @@ func TestSearchForRoomSkipsWantedBatches(t *testing.T) {
 	}
 	r.want(OK, r.batchOf(1, 1))
 }
-
-func TestForecast(t *testing.T) {
-	r, f := roomRig(t, 0), new(Forecast)
-	propose := func(c []byte, needs bool) []byte {
-		t.Helper()
-		if got := f.Propose(r.m, c, nil); (got != "") != needs {
-			t.Fatalf("%s needs the level: %q, want %v", Command(c), got, needs)
-		}
-		return c
-	}
-	apply := func(c []byte, needs bool) {
-		t.Helper()
-		if got := f.Applied(r.m, c, r.one(c)); (got != "") != needs {
-			t.Fatalf("the result of %s needs the level: %q, want %v", Command(c), got, needs)
-		}
-	}
-	apply(propose(r.batchOf(1, 5), false), false)
-	apply(propose(r.batchOf(1, 5), false), false)
-	propose(r.replacing(1, 10, 1), true)
-
-	// A store without retention gives up nothing, so only a transaction that frees room needs the level.
-	apply(propose(r.batchOf(3, 10), false), false)
-	apply(propose(r.batchOf(3, 1), false), false)
-	apply(propose(r.replacing(3, 10, 1), false), false)
-	apply(propose(r.replacing(3, 30, 1), false), true)
-
-	// Batches and definitions count before they are applied.
-	propose(r.batchOf(2, 6), false)
-	propose(r.batchOf(2, 6), true)
-	f = new(Forecast)
-	propose(roomDefinition(2, 5), false)
-	propose(r.batchOf(2, 6), true)
-}

@@ -14,9 +14,6 @@ import (
 //
 // For example, a transaction commits, its answer is lost, and its store moves. The new cluster answers the repeat with the first ids.
 
-// LevelRepeats lets the outcome of a transaction outlive a load, and the move of its store.
-const LevelRepeats Level = 3
-
 // sum returns what a session remembers of t at a level.
 func (t *transaction) sum(level Level) uint64 {
 	switch {

@@ -16,9 +16,6 @@ import (
 // A held message thus counts for no limit, and no limit condemns it. With a limit of 2, a worker may hold the
 // messages 1 to 3 while 4 and 5 wait. Message 6 then discards 4. A message counts again when its holder gives it back.
 
-// LevelTrim adds the command Trim, and keeps held messages out of the limits of a shared durable with spare_held.
-const LevelTrim Level = 3
-
 // AppendTrim appends a Trim, which discards the messages that [Machine.Excess] has returned.
 func AppendTrim(dst []byte, durable uint64, excess []Range) []byte {
 	return appendRanges(binary.LittleEndian.AppendUint64(append(dst, kindTrim), durable), excess)

@@ -117,19 +117,6 @@ func TestCalendarsHaveFewPages(t *testing.T) {
 	}
 }
 
-func TestLargeCalendarAsksForTheLevel(t *testing.T) {
-	r := newRig(t)
-	r.deploy(&statepb.Store{}, standard(10, "a"))
-	ttl := func(i int, m *message.Message) { m.TTL = time.Duration(1+i%2) * time.Hour }
-	var f Forecast
-	if needs := f.Applied(r.m, r.flood(maxDayRuns/1024-1, 1024, ttl), Result{}); needs != "" {
-		t.Errorf("a small calendar needs the level: %s", needs)
-	}
-	if f.Applied(r.m, r.flood(2, 1024, ttl), Result{}) == "" {
-		t.Error("a large calendar does not need the level")
-	}
-}
-
 // A durable gets only the runs in which it has messages, in the order of their times.
 func TestDurablesGetOnlyTheirRuns(t *testing.T) {
 	const n = 200
@@ -157,7 +144,7 @@ func TestDurablesGetOnlyTheirRuns(t *testing.T) {
 	}
 }
 
-// An Advance counts durables and keys as work. Below the level it does everything, and asks for the level.
+// An Advance counts durables and keys as work. Below the level it does everything.
 func TestAdvanceIsBounded(t *testing.T) {
 	var many []*statepb.Durable
 	for i := range 400 {
@@ -185,11 +172,10 @@ func TestAdvanceIsBounded(t *testing.T) {
 		}
 		r.flood(c.batches, 500, c.fill)
 		r.now += 10e9
-		advance := AppendAdvance(nil, nil)
-		needs := new(Forecast).Applied(r.m, advance, r.unchecked(advance))
+		r.unchecked(AppendAdvance(nil, nil))
 		wait, more := r.m.Due()
-		if gone := r.durable(10).Dropped(Expired); gone != c.gone || c.level > 0 && (!more || wait > 0) || c.level == 0 && needs == "" {
-			t.Errorf("%s: %d messages have expired, want %d; more: %v in %d ns; needs the level: %q", name, gone, c.gone, more, wait, needs)
+		if gone := r.durable(10).Dropped(Expired); gone != c.gone || c.level > 0 && (!more || wait > 0) {
+			t.Errorf("%s: %d messages have expired, want %d; more: %v in %d ns", name, gone, c.gone, more, wait)
 		}
 	}
 }

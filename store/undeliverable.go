@@ -18,9 +18,6 @@ import (
 // Only commands of a session are refused. Links, recoveries and dead letters bring messages that were confirmed before, and a refusal
 // would stop all later ones. A publisher without a session would lose the rest of its batch in silence.
 
-// LevelDeliverable refuses such messages, and counts the message_ttl of a durable from the end of a wait; see ripened.go.
-const LevelDeliverable Level = 5
-
 // undeliverable returns why s refuses the batch whose matches are in scratch, or "". A refusal clears scratch.
 func (m *Machine) undeliverable(s *storeState, b message.Batch, how *posting) string {
 	published := how.from != 0 && how.recovery == nil && !how.belated

@@ -17,9 +17,6 @@ import (
 // refuses nor counts recovered messages, because these go only to the durables that have lost them. Nor does it refuse
 // a publisher that has connected while the store was noconfirm: that one would lose the wanted messages of the batch in silence.
 
-// LevelUnwanted makes the counts of unwanted messages a part of the state, and adds the demands to refuse such messages.
-const LevelUnwanted Level = 2
-
 // AppendPublishWantedHeader appends a PublishWanted without its batch, which needs [LevelUnwanted]. It acts as a
 // PublishControl does, but its result is [Unwanted] if the store would drop a message of the batch.
 func AppendPublishWantedHeader(dst []byte, store, session uint64, attempt uint32, sequence uint64) []byte {

@@ -14,9 +14,6 @@ import (
 // So the letters on their way count for the byte_limit of the messages, and a transaction that moves letters passes that limit.
 // For example, a virtual host with 8 MiB has 3 MiB of messages and 5 MiB of letters. Its publishers wait, and its letters still move.
 
-// LevelLetters counts those letters, and gives Transact.PassLimits its effect.
-const LevelLetters Level = 3
-
 // lettersOnTheirWay returns the bytes of the dead letters that count for the byte_limit of s, and are not in s.
 // It knows the stores of a virtual host by their names, which never change. So a definition from before the level needs no new deployment.
 func (m *Machine) lettersOnTheirWay(s *storeState) uint64 {

@@ -152,7 +152,7 @@ security:
 	publish(t, old, "one")
 	dir := filepath.Join(t.TempDir(), "copy")
 	m, err := Create(t.Context(), old, dir)
-	if err != nil || m.Users == nil || m.Format != formatUsers {
+	if err != nil || m.Users == nil || m.Format != newestFormat {
 		t.Fatalf("%+v, %v", m, err)
 	}
 	info, err := os.Stat(filepath.Join(dir, usersName))

@@ -28,8 +28,7 @@ import (
 // to find out before the program connects to servers.
 //
 // An incomplete backup has the file incomplete-backup.txt, which lists what Create may replace. Create
-// never replaces other files. Earlier versions did not write that list, so their incomplete backups are
-// [Occupied], too.
+// never replaces other files.
 func Prepare(dir string) error {
 	if err := wholefile.MakeDir(dir); err != nil {
 		return fmt.Errorf("backup: %w", err)
@@ -48,31 +47,23 @@ func Prepare(dir string) error {
 //
 // Create pauses links that form a cycle between clusters, while it copies their clusters. It resumes
 // them also after a failure or the end of ctx. If the program dies or its disk hangs, they continue within about a minute.
-// On servers of release 0.3 they stay paused; see [PausedLinksFile]. If Create cannot resume them there, it returns an error
-// that names them, together with the manifest of a finished backup. After all other errors the manifest is nil.
+// After all errors but [Incomplete], the manifest is nil.
 func Create(ctx context.Context, c *client.Client, dir string, opts ...Option) (*Manifest, error) {
 	if err := Prepare(dir); err != nil {
 		return nil, err
 	}
-	return create(ctx, c, Dir(dir), true, opts)
+	return CreateIn(ctx, c, Dir(dir), opts...)
 }
 
-// CreateIn is [Create] for any new folder. It pauses no link on servers of release 0.3, so a cycle of links may cause a gap there.
+// CreateIn is [Create] for any new folder.
 func CreateIn(ctx context.Context, c *client.Client, in Folder, opts ...Option) (*Manifest, error) {
-	return create(ctx, c, in, false, opts)
-}
-
-func create(ctx context.Context, c *client.Client, in Folder, reusable bool, opts []Option) (*Manifest, error) {
 	w := &writer{client: c, dir: in, options: newOptions(opts)}
-	w.pauses = pauses{admin: c.Admin(), dir: in, holds: newHolds(c.Admin()), reusable: reusable}
+	w.pauses = pauses{admin: c.Admin(), holds: newHolds(c.Admin())}
 	m, err := w.write(ctx)
 	if err != nil {
 		m = nil
 	} else if gaps := m.Gaps(); len(gaps) > 0 {
 		err = errorf(Incomplete, "the backup is not complete: %s", strings.Join(gaps, "; "))
-	}
-	if w.stuck != nil {
-		err = errors.Join(err, w.stuck)
 	}
 	return m, err
 }
@@ -92,7 +83,6 @@ type writer struct {
 	doubt     string
 
 	pauses pauses
-	stuck  error // why links may still be paused
 }
 
 // write writes all files. It begins the manifest first, so that no other writer uses the
@@ -110,9 +100,6 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 	if w.listed, err = vacant(ctx, w.dir); err != nil { // another writer may have committed its manifest since
 		return nil, err
 	}
-	if err := w.pauses.adopt(ctx); err != nil {
-		return nil, err
-	}
 	err = steady(func() (uint64, error) {
 		earlier := m
 		var err error
@@ -124,7 +111,7 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 		}
 		return m.Revision, err
 	}, func() (uint64, error) { return w.newest(ctx) })
-	w.stuck = w.pauses.release(ctx)
+	w.pauses.holds.release(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -231,7 +218,7 @@ func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
 	r = r.Split() // each part of a cluster has its own state
 	w.realm = r
 	m := &Manifest{
-		Format: formatComplete, Version: w.options.version, Made: time.Now().UTC().Truncate(time.Second),
+		Format: newestFormat, Version: w.options.version, Made: time.Now().UTC().Truncate(time.Second),
 		Realm: r.Name, Revision: found.Revision,
 	}
 	files := clusterFiles(r.Clusters)
@@ -250,9 +237,7 @@ func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
 	var errs []error
 	order := newOrder(r)
 	for step, i := range order.clusters {
-		if err := w.pauses.hold(ctx, order.pauses[step]); err != nil {
-			return m, err
-		}
+		w.pauses.hold(ctx, order.pauses[step])
 		cluster := &r.Clusters[i]
 		c, err := w.copyCluster(ctx, cluster.Name, files[i])
 		var answered *client.Error

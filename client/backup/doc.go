@@ -48,12 +48,11 @@
 //
 // Until the backup is complete, the directory also has incomplete-backup.txt. It is written before the files
 // that it lists. Its first line says, for people, what the directory holds. Each further line is the name of a
-// file that the next backup may replace, and ends with a line feed. While the backup has paused links on servers of release 0.3,
-// paused-links.txt lists them in the same way.
+// file that the next backup may replace, and ends with a line feed.
 //
 // manifest.json is UTF-8 JSON of at most 16 MiB. It is one object:
 //
-//	format             1; 2 if the backup has gaps, 3 if it has users, 4 if it has realm_doubt, 5 if it has link_gaps
+//	format             5; manifest.go lists the earlier formats
 //	perdure_version    the version of Perdure that made the backup, for people
 //	made               the time when the backup began, RFC 3339 in UTC
 //	realm              the name of the realm

@@ -69,7 +69,7 @@ func TestLinksContinueAfterADeadBackup(t *testing.T) {
 		}
 		s.paused(true)
 		time.Sleep(time.Minute)
-		s.wantPaused(dir)
+		s.wantPaused()
 		if got := s.stored("east", "shop"); len(got) != 1 {
 			s.Errorf("store east has %q", got)
 		}
@@ -111,7 +111,7 @@ func TestSlowBackupKeepsItsLinksPaused(t *testing.T) {
 			s.paused(true)
 		}})
 		s.check(err)
-		s.wantPaused(dir)
+		s.wantPaused()
 	})
 }
 
@@ -131,6 +131,6 @@ func TestPausesHaveOwners(t *testing.T) {
 		})})
 		s.check(err)
 		time.Sleep(time.Minute)
-		s.wantPaused(dir, "mesh")
+		s.wantPaused("mesh")
 	})
 }

@@ -6,8 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -90,13 +88,10 @@ func (s *sites) backUp(ctx context.Context, dir string, between func(cluster str
 	}))
 }
 
-func (s *sites) wantPaused(dir string, want ...string) {
+func (s *sites) wantPaused(want ...string) {
 	s.Helper()
 	if got := s.drain(); !slices.Equal(got, want) {
 		s.Errorf("links %q are paused, want %q", got, want)
-	}
-	if _, err := os.Stat(filepath.Join(dir, PausedLinksFile)); !errors.Is(err, os.ErrNotExist) {
-		s.Errorf("%s is left: %v", PausedLinksFile, err)
 	}
 }
 
@@ -119,10 +114,10 @@ func testLinks(t *testing.T) {
 	dir := t.TempDir()
 	m, err := s.backUp(ctx, dir, func(string) { s.cross() })
 	s.check(err)
-	if m.Clusters[0].Name != "hq" || m.Format != formatComplete {
+	if m.Clusters[0].Name != "hq" || m.Format != newestFormat {
 		t.Errorf("the manifest is %+v", m)
 	}
-	s.wantPaused(dir)
+	s.wantPaused()
 	b, err := Read(dir)
 	s.check(err)
 	fresh := &sites{T: t, client: startServer(t, "").Connect()}
@@ -154,14 +149,7 @@ func testLinks(t *testing.T) {
 	}); !errors.Is(err, context.Canceled) {
 		t.Fatalf("interrupted: %v", err)
 	}
-	s.wantPaused(dir, "onward")
-
-	// The next backup resumes the pauses of one that was killed on release 0.3.
-	_, err = admin.PauseLink(ctx, "mesh")
-	s.check(errors.Join(err, os.WriteFile(filepath.Join(dir, PausedLinksFile), []byte(pausedHead+"mesh\n"), 0o600)))
-	_, err = Create(ctx, s.client, dir)
-	s.check(err)
-	s.wantPaused(dir, "onward")
+	s.wantPaused("onward")
 	_, err = admin.ResumeLink(ctx, "onward")
 	s.check(err)
 
@@ -178,11 +166,11 @@ security:
 	if _, err = s.backUp(ctx, dir, func(string) { s.cross() }); !errors.Is(err, Incomplete) {
 		t.Fatalf("without pauses: %v", err)
 	}
-	s.wantPaused(dir)
+	s.wantPaused()
 	b, err = Read(dir)
 	s.check(err)
 	want := []string{"link mesh: store west lacks messages of store east", "the backup could not pause links"}
-	if gaps := b.Manifest.Gaps(); !slices.EqualFunc(gaps, want, strings.HasPrefix) || b.Manifest.Format != formatLinks {
+	if gaps := b.Manifest.Gaps(); !slices.EqualFunc(gaps, want, strings.HasPrefix) || b.Manifest.Format != newestFormat {
 		t.Errorf("format %d has the gaps %q, want %q", b.Manifest.Format, gaps, want)
 	}
 }

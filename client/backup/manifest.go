@@ -23,16 +23,9 @@ const (
 	realmName    = "realm.yaml"
 	usersName    = "users.json"
 
-	formatComplete = 1
-	// formatIncomplete keeps versions that know only format 1 from reading a backup without
-	// its gaps.
-	formatIncomplete = 2
-	// formatUsers keeps versions without users from restoring a realm without them.
-	formatUsers = 3
-	// formatDoubt has the key realm_doubt.
-	formatDoubt = 4
-	// formatLinks has the key link_gaps.
-	formatLinks = 5
+	// Each format adds keys: 2 has gaps, 3 users, 4 realm_doubt, and 5 link_gaps. Readers take all of them.
+	oldestFormat = 1
+	newestFormat = 5
 
 	// maxManifest bounds what is read as a manifest. A cluster takes some hundred bytes.
 	maxManifest = 16 << 20
@@ -41,7 +34,7 @@ const (
 // Manifest lists the files of a backup, with what they contain. Its JSON is the format of
 // manifest.json.
 type Manifest struct {
-	Format   int       `json:"format"`          // 1; 2 if the backup has gaps, 3 if it has users, 4 if it has a Doubt, 5 if it has LinkGaps
+	Format   int       `json:"format"`
 	Version  string    `json:"perdure_version"` // of Perdure, in the program that made the backup
 	Made     time.Time `json:"made"`
 	Realm    string    `json:"realm"`
@@ -106,18 +99,6 @@ func (m *Manifest) Gaps() []string {
 
 // encode returns the contents of manifest.json.
 func (m *Manifest) encode() ([]byte, error) {
-	if len(m.Gaps()) > 0 {
-		m.Format = formatIncomplete
-	}
-	if m.Users != nil {
-		m.Format = formatUsers
-	}
-	if m.Doubt != "" {
-		m.Format = formatDoubt
-	}
-	if len(m.LinkGaps) > 0 {
-		m.Format = formatLinks
-	}
 	b, err := json.MarshalIndent(m, "", "  ")
 	return append(b, '\n'), err
 }
@@ -134,8 +115,8 @@ func parseManifest(b []byte) (*Manifest, error) {
 	if err := json.Unmarshal(b, &head); err != nil {
 		return nil, err
 	}
-	if head.Format > formatLinks {
-		return nil, fmt.Errorf("it has format %d, and this version reads up to %d: %w", head.Format, formatLinks, ErrNewer)
+	if head.Format > newestFormat {
+		return nil, fmt.Errorf("it has format %d, and this version reads up to %d: %w", head.Format, newestFormat, ErrNewer)
 	}
 	m := new(Manifest)
 	d := json.NewDecoder(bytes.NewReader(b))
@@ -143,7 +124,7 @@ func parseManifest(b []byte) (*Manifest, error) {
 	if err := d.Decode(m); err != nil {
 		return nil, err
 	}
-	if m.Format < formatComplete {
+	if m.Format < oldestFormat {
 		return nil, fmt.Errorf("format %d", m.Format)
 	}
 	if err := m.validate(); err != nil {

@@ -29,7 +29,7 @@ func TestClusterFiles(t *testing.T) {
 func exampleManifest() *Manifest {
 	sum := strings.Repeat("0f", 32)
 	return &Manifest{
-		Format: formatComplete, Version: "v", Made: time.Unix(1_790_000_000, 0).UTC(), Realm: "demo", Revision: 3,
+		Format: newestFormat, Version: "v", Made: time.Unix(1_790_000_000, 0).UTC(), Realm: "demo", Revision: 3,
 		File: File{realmName, 10, sum},
 		Clusters: []Cluster{
 			{Name: "main", File: File{"main.state", 1000, sum}, Applied: 7, StateHash: "ab", Messages: 5},
@@ -60,9 +60,9 @@ func TestManifestIsReadBack(t *testing.T) {
 // The text of a manifest is a format: versions before and after this one read it.
 func TestManifestFormat(t *testing.T) {
 	complete := exampleManifest()
-	complete.Clusters = complete.Clusters[:1]
+	complete.Format, complete.Clusters = 1, complete.Clusters[:1]
 	incomplete := exampleManifest()
-	incomplete.Clusters = incomplete.Clusters[1:]
+	incomplete.Format, incomplete.Clusters = 2, incomplete.Clusters[1:]
 	incomplete.Clusters[0].Service = "é-1"
 	incomplete.Missing = []Missing{{"main", "nobody leads"}}
 	for file, m := range map[string]*Manifest{"complete": complete, "incomplete": incomplete} {
@@ -82,7 +82,7 @@ func TestManifestFormat(t *testing.T) {
 // A restore opens the files that the list names, so these must be bare file names.
 func TestManifestRefused(t *testing.T) {
 	for name, spoil := range map[string]func(*Manifest){
-		"newer":          func(m *Manifest) { m.Format = formatLinks + 1 },
+		"newer":          func(m *Manifest) { m.Format = newestFormat + 1 },
 		"no format":      func(m *Manifest) { m.Format = 0 },
 		"path":           func(m *Manifest) { m.Clusters[0].File.Name = "../main.state" },
 		"absolute":       func(m *Manifest) { m.File.Name = "/etc/passwd" },

@@ -37,7 +37,7 @@ func vacant(ctx context.Context, dir Folder) (listed []string, err error) {
 		return readMarker(ctx, dir)
 	case slices.Contains(others, realmName):
 		return nil, errorf(Occupied, "%s holds files that may be your own: it has %s, but neither %s nor %s; "+
-			"give a new directory, or remove the files first if they are from an incomplete backup of an earlier version",
+			"give a new directory, or remove the files first if they are from an incomplete backup",
 			dir, realmName, manifestName, markerName)
 	case len(others) > 0:
 		return nil, errorf(Occupied, "%s holds something else (%s); give a new directory", dir, others[0])
@@ -48,8 +48,7 @@ func vacant(ctx context.Context, dir Folder) (listed []string, err error) {
 // temporary returns the name that package wholefile gives a file until it is complete.
 func temporary(name string) string { return "." + name + ".new" }
 
-// readMarker returns the files that the marker lists. It ignores a last line that is cut off, which an
-// earlier version may have left: no file was written after it.
+// readMarker returns the files that the marker lists. It ignores a last line that is cut off, because no file was written after it.
 func readMarker(ctx context.Context, dir Folder) ([]string, error) {
 	text, err := readText(ctx, dir, markerName)
 	if err != nil {

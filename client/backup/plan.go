@@ -17,7 +17,7 @@ import (
 // plan says from which file each store of the definition is loaded.
 //
 // Usually each file has exactly the stores of its cluster. A cluster that had not adopted the newest
-// definition may have saved others, if it had no leader, or if a server of 0.2.0 saved it. While a
+// definition may have saved others, if it had no leader, or if the backup is of release 0.2.0. While a
 // store moves, two files can then have the store, or only that of its old part.
 type plan struct {
 	loads map[string][]load // by cluster, in the order of loading; none for a cluster without stores

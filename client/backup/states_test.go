@@ -190,7 +190,7 @@ func assemble(t *testing.T, definition string, revision uint64, states ...[]byte
 	if err != nil {
 		t.Fatal(err)
 	}
-	m := Manifest{Format: formatComplete, Realm: r.Name, Revision: revision, File: write(realmName, []byte(definition))}
+	m := Manifest{Format: newestFormat, Realm: r.Name, Revision: revision, File: write(realmName, []byte(definition))}
 	for i, c := range r.Split().Clusters {
 		in, err := statefile.NewReader(bytes.NewReader(states[i]))
 		if err != nil {
@@ -328,7 +328,7 @@ func testRealmWithoutMajority(t *testing.T) {
 	servers[1].Kill()
 	servers[2].Kill()
 	dir := filepath.Join(t.TempDir(), "copy")
-	if m, err := Create(t.Context(), c, dir); !errors.Is(err, Incomplete) || m.Doubt == "" || m.Format != formatDoubt {
+	if m, err := Create(t.Context(), c, dir); !errors.Is(err, Incomplete) || m.Doubt == "" || m.Format != newestFormat {
 		t.Fatalf("%+v, %v", m, err)
 	}
 	wantRestored(t, dir, map[string]uint64{"a": 1})

@@ -184,7 +184,7 @@ func (at *site) finish() *Problem {
 	return &Problem{What: what, Do: "if that command was interrupted, perdure site promote " + at.quoted() + " finishes it"}
 }
 
-// lacksCore reports whether a promotion needs more core servers. Servers of earlier versions name none.
+// lacksCore reports whether a promotion needs more core servers.
 func (at *site) lacksCore() bool { return len(at.core) > 0 && 2*len(at.down(at.core)) >= len(at.core) }
 
 // start advises to start the servers that the cluster and the realm lack in the site.

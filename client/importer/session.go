@@ -36,7 +36,7 @@ type sessionHead struct {
 	Store    string `json:"store"`
 	Endpoint string `json:"endpoint"`
 	Format   string `json:"format"`
-	Subject  string `json:"subject,omitempty"` // it moves the ends of batches, so earlier versions rightly refuse it
+	Subject  string `json:"subject,omitempty"` // it moves the ends of batches
 	// These bound a batch, so the same holds for them. The first run takes them from the limits of the store and its durables.
 	MostMessages int       `json:"most_messages,omitempty"`
 	MostBytes    int       `json:"most_bytes,omitempty"`

@@ -11,7 +11,6 @@ import (
 
 // No record of a segment is readable without the nonce in its header. So each header has a copy in a small file beside its segment.
 // Nothing depends on a copy while the header is whole: the journal never syncs one, and continues without one if the disk is full.
-// Earlier releases ignore these files.
 
 const headSuffix = ".head"
 

@@ -174,9 +174,7 @@ func (p *peer) hearClock(c *conn, payload []byte) error {
 // its buffer. If a frame has only one message, the receiver of that message may return
 // the buffer for reuse.
 func (p *peer) receiveAppends(l *line) error {
-	if l.speaks >= laneVersion {
-		defer p.writeAnswers(l)()
-	}
+	defer p.writeAnswers(l)()
 	for {
 		_, payload, err := l.in.next(oneOf(frameAppend), true)
 		if err != nil {

@@ -81,15 +81,11 @@ func (p *peer) writeAnswers(l *line) (stop func()) {
 	}
 }
 
-// hearAnswers reads a dialed append connection until it ends. Servers of earlier versions never write there.
+// hearAnswers reads a dialed append connection until it ends.
 // It returns nil after endAppends, because the control connection reports that cause.
 func (p *peer) hearAnswers(l *line) error {
-	var allowed kinds
-	if l.speaks >= laneVersion {
-		allowed = oneOf(frameControl)
-	}
 	for {
-		_, payload, err := l.in.next(allowed, false)
+		_, payload, err := l.in.next(oneOf(frameControl), false)
 		if timedOut(err) {
 			return nil
 		} else if err != nil {

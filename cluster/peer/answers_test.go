@@ -1,14 +1,12 @@
 package peer
 
 import (
-	"slices"
 	"testing"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	peerpb "github.com/perdure/perdure/api/peer/v1"
 	"github.com/perdure/perdure/cluster"
 )
 
@@ -154,33 +152,5 @@ func TestForgedAnswersAreDropped(t *testing.T) {
 	back(acceptance(5, 2, 1))
 	if got := await(t, a.messages, "answer"); !accepts(got.message) || got.envelope.From != 2 || a.Stats().Rejected != 3 {
 		t.Errorf("got %+v, and %d were rejected", got, a.Stats().Rejected)
-	}
-}
-
-// Release 0.1.0 speaks version 1, and the releases 0.2.0 and 0.3.0 version 2. They would end an append
-// connection for an answer, and lane 0 for another lane.
-func TestEarlierVersionsGetNoAnswersAndNoLanes(t *testing.T) {
-	for version := uint32(minVersion); version < laneVersion; version++ {
-		a, old := pair(t, func(o *Options) {
-			if o.Server == 2 {
-				o.newest = version
-			}
-		})
-		await(t, a.echoes, "echo")
-		await(t, old.echoes, "echo")
-		for i := range uint64(4 * laneChanges) {
-			for _, nodes := range [][2]*node{{a, old}, {old, a}} {
-				if _, answered := exchange(t, nodes[0], nodes[1], 5+i%2); answered.lone {
-					t.Fatalf("version %d: an answer to %s has returned", version, nodes[0].opts.Name)
-				}
-			}
-		}
-		if slices.ContainsFunc(a.peer(2).choice.lanes[1:], func(u laneUse) bool { return u.group != 0 }) {
-			t.Errorf("version %d: a lane was dialed", version)
-		}
-		// A server may go back while a lane is being dialed.
-		if _, err := a.dial(t.Context(), old.Addr().String(), peerpb.ConnectionKind_CONNECTION_KIND_APPEND, identity{server: 2, lane: 1}); cause(err) != ErrVersion {
-			t.Errorf("version %d: a lane: %v", version, err)
-		}
 	}
 }

@@ -29,7 +29,6 @@ type conn struct {
 	socket *socket.Conn
 	in     frameReader
 	remote identity  // set by the handshake
-	speaks uint32    // the version of the protocol, set by the handshake
 	group  uint64    // of the last append or answer that was received
 	mixed  time.Time // when that group last changed
 	ties   []func() bool

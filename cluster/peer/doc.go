@@ -39,7 +39,7 @@
 // overtook the entries before it would be rejected and cost the follower its
 // place in the pipeline. cluster.MsgHollow and cluster.MsgFetched travel there too.
 //
-// Version 3 of the protocol adds two things. A server uses them only if the other one speaks it.
+// Two things save time:
 //
 //   - A MsgAppResp that accepts an append returns on that append's connection, in a control
 //     frame. It does so only while the control connection works, and overtakes only
@@ -91,8 +91,7 @@
 // The first frame each way is a Hello and a Welcome of api/peer/v1. A control or
 // append frame holds the sender's realm id (16 bytes) and messages one after the
 // other; see message.go for their form. A snapshot is a head frame (realm id and
-// the MsgSnap), chunks, and an end mark with the total length and checksum. From
-// version 2 of the protocol on, the receiver sends an offer frame after the head frame:
+// the MsgSnap), chunks, and an end mark with the total length and checksum. The receiver sends an offer frame after the head frame:
 // what it has of interrupted snapshots (cluster.Offering). A call is a request frame
 // (kind, body) and an answer or failure frame.
 //
@@ -110,16 +109,16 @@
 //	67  MsgMissed   standby, leader   control
 //
 // A standby announces that it knows them with Vote = 1 in its MsgHeartbeatResp. LogTerm in
-// a MsgHeartbeat is the first index that a standby lacks. Earlier versions ignore both fields.
+// a MsgHeartbeat is the first index that a standby lacks.
 //
 // # Testimonies
 //
 // A MsgReadIndexResp without entries has a testimony in its context: see past.go in package cluster. RejectHint
-// in a MsgHeartbeat is the term of the entry that Commit names. Earlier versions ignore both.
+// in a MsgHeartbeat is the term of the entry that Commit names.
 //
 // # Catching up
 //
-// Vote in a MsgHeartbeat is the leader's applied index, if that is above Commit. Earlier versions ignore it.
+// Vote in a MsgHeartbeat is the leader's applied index, if that is above Commit.
 //
 // # Who owns bytes
 //

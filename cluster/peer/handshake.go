@@ -16,13 +16,8 @@ import (
 // The versions of the protocol after the handshake that this build supports. The accepting
 // side chooses the highest one that both support.
 const (
-	minVersion = 1
+	minVersion = 3
 	maxVersion = 3
-
-	// offerVersion is the first version in which the receiver of a snapshot sends an offer.
-	offerVersion = 2
-	// laneVersion is the first version with several append connections, on which answers return.
-	laneVersion = 3
 )
 
 // sameRealm reports whether two servers may talk to each other: their realm ids are
@@ -77,12 +72,9 @@ func (t *Transport) introduce(c *conn, kind peerpb.ConnectionKind, self uint64, 
 		realm, self = [16]byte{}, 0
 	}
 	hello := &peerpb.Hello{
-		MinVersion: minVersion, MaxVersion: t.opts.newest, Kind: kind,
+		MinVersion: minVersion, MaxVersion: maxVersion, Kind: kind,
 		Server: self, Name: t.opts.Name, Realm: realm[:], Incarnation: t.opts.Incarnation,
 		ToServer: want.server, Lane: uint32(want.lane),
-	}
-	if want.lane > 0 {
-		hello.MinVersion = laneVersion // an earlier version would end lane 0 for it
 	}
 	if err := c.writeProto(frameHello, hello, t.opts.Limits.Handshake); err != nil {
 		return err
@@ -105,10 +97,10 @@ func (t *Transport) introduce(c *conn, kind peerpb.ConnectionKind, self uint64, 
 }
 
 func (t *Transport) checkWelcome(c *conn, w *peerpb.Welcome, want identity, proven string) error {
-	if v := w.GetVersion(); v < minVersion || v > t.opts.newest {
-		return fmt.Errorf("%w: server %q chose %d, this one speaks %d to %d", ErrVersion, w.GetName(), v, minVersion, t.opts.newest)
+	if v := w.GetVersion(); v < minVersion || v > maxVersion {
+		return fmt.Errorf("%w: server %q chose %d, this one speaks %d to %d", ErrVersion, w.GetName(), v, minVersion, maxVersion)
 	}
-	c.remote, c.speaks = identity{server: w.GetServer(), name: w.GetName(), incarnation: w.GetIncarnation()}, w.GetVersion()
+	c.remote = identity{server: w.GetServer(), name: w.GetName(), incarnation: w.GetIncarnation()}
 	if copy(c.remote.realm[:], w.GetRealm()) != realmLen || len(w.GetRealm()) != realmLen {
 		return fmt.Errorf("%w: welcome: realm id of %d bytes", ErrCorrupt, len(w.GetRealm()))
 	}
@@ -180,17 +172,16 @@ func (t *Transport) sendWelcome(c *conn) error {
 func (t *Transport) newWelcome(c *conn) *peerpb.Welcome {
 	realm := t.opts.Realm()
 	return &peerpb.Welcome{
-		Version: c.speaks, Server: t.id.Load(), Name: t.opts.Name,
+		Version: maxVersion, Server: t.id.Load(), Name: t.opts.Name,
 		Realm: realm[:], Incarnation: t.opts.Incarnation,
 	}
 }
 
 func (t *Transport) checkHello(c *conn, h *peerpb.Hello, proven string) (*peer, error) {
 	c.remote = identity{server: h.GetServer(), name: h.GetName(), incarnation: h.GetIncarnation()}
-	c.speaks = max(minVersion, min(t.opts.newest, h.GetMaxVersion()))
-	if h.GetMinVersion() > t.opts.newest || h.GetMaxVersion() < minVersion {
+	if h.GetMinVersion() > maxVersion || h.GetMaxVersion() < minVersion {
 		return nil, refuse(peerpb.Refusal_REFUSAL_VERSION, "server %q speaks %d to %d, this one %d to %d",
-			h.GetName(), h.GetMinVersion(), h.GetMaxVersion(), minVersion, t.opts.newest)
+			h.GetName(), h.GetMinVersion(), h.GetMaxVersion(), minVersion, maxVersion)
 	}
 	if copy(c.remote.realm[:], h.GetRealm()) != realmLen || len(h.GetRealm()) != realmLen {
 		return nil, fmt.Errorf("%w: hello: realm id of %d bytes", ErrCorrupt, len(h.GetRealm()))

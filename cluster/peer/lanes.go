@@ -27,7 +27,6 @@ type lane struct {
 // The first append on the new lane may overtake the last ones on lane 0. The follower then rejects it, and Raft repeats it.
 type laneChoice struct {
 	mu      sync.Mutex
-	able    bool // the other server knows lanes
 	lanes   [maxLanes]laneUse
 	since   time.Duration // when changes was 0
 	changes int
@@ -43,7 +42,7 @@ type laneUse struct {
 func (c *laneChoice) choose(group uint64, now time.Duration) (lane, dial int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.able || group == 0 {
+	if group == 0 {
 		return 0, 0
 	}
 	free := 0
@@ -76,11 +75,11 @@ func (c *laneChoice) choose(group uint64, now time.Duration) (lane, dial int) {
 	return 0, free
 }
 
-// opened records that a lane stands, with a version of the protocol.
-func (c *laneChoice) opened(lane int, version uint32) {
+// opened records that a lane stands.
+func (c *laneChoice) opened(lane int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.lanes[lane].open, c.able = true, version >= laneVersion
+	c.lanes[lane].open = true
 }
 
 // closed sends the group of a lane back to lane 0. If free is set, the lane may be dialed again.

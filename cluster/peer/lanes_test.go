@@ -15,7 +15,7 @@ func busy(c *laneChoice, now *time.Duration, step time.Duration, groups ...uint6
 		group, dial := groups[i%len(groups)], 0
 		*now += step
 		if lanes[group], dial = c.choose(group, *now); dial != 0 {
-			c.opened(dial, laneVersion)
+			c.opened(dial)
 			dials++
 		}
 	}
@@ -24,19 +24,17 @@ func busy(c *laneChoice, now *time.Duration, step time.Duration, groups ...uint6
 
 func TestLaneChoice(t *testing.T) {
 	for name, c := range map[string]struct {
-		version uint32
-		step    time.Duration
-		groups  []uint64
-		lanes   int
+		step   time.Duration
+		groups []uint64
+		lanes  int
 	}{
-		"one group":          {laneVersion, time.Millisecond, []uint64{5}, 1},
-		"two busy ones":      {laneVersion, time.Millisecond, []uint64{5, 6}, 2},
-		"two slow ones":      {laneVersion, 2 * soleAfter / laneChanges, []uint64{5, 6}, 1},
-		"more than lanes":    {laneVersion, time.Millisecond, []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, maxLanes},
-		"an earlier version": {laneVersion - 1, time.Millisecond, []uint64{5, 6}, 1},
+		"one group":       {time.Millisecond, []uint64{5}, 1},
+		"two busy ones":   {time.Millisecond, []uint64{5, 6}, 2},
+		"two slow ones":   {2 * soleAfter / laneChanges, []uint64{5, 6}, 1},
+		"more than lanes": {time.Millisecond, []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11}, maxLanes},
 	} {
 		var choice laneChoice
-		choice.opened(0, c.version)
+		choice.opened(0)
 		lanes, dials := busy(&choice, new(time.Duration), c.step, c.groups...)
 		used := map[int]int{}
 		for group, lane := range lanes {
@@ -53,7 +51,7 @@ func TestLaneChoice(t *testing.T) {
 func TestLanesAreUsedAgain(t *testing.T) {
 	var c laneChoice
 	var now time.Duration
-	c.opened(0, laneVersion)
+	c.opened(0)
 	busy(&c, &now, time.Millisecond, 5, 6)
 	now += 2 * soleAfter
 	if lanes, dials := busy(&c, &now, time.Millisecond, 7, 8); lanes[7]+lanes[8] != 1 || dials > 0 {

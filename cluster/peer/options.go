@@ -83,8 +83,6 @@ type Options struct {
 	Logger *slog.Logger     // nil discards
 	Now    func() time.Time // this server's wall clock; nil is time.Now
 	Limits Limits
-
-	newest uint32 // version of the protocol; maxVersion unless a test plays an earlier release
 }
 
 // Limits are bounds in time and number. Zero fields get the default.
@@ -148,7 +146,6 @@ func (o *Options) prepare() error {
 	if o.Dial == nil {
 		o.Dial = dialTCP
 	}
-	o.newest = cmp.Or(o.newest, maxVersion)
 	o.Limits.setDefaults()
 	return errors.Join(errs...)
 }

@@ -208,7 +208,7 @@ func connect(t *testing.T, n *node) *stranger {
 // hello is what server 2 would say to server 1.
 func hello(kind peerpb.ConnectionKind) *peerpb.Hello {
 	return &peerpb.Hello{
-		MinVersion: 1, MaxVersion: 1, Kind: kind, Server: 2, Name: "s2",
+		MinVersion: minVersion, MaxVersion: maxVersion, Kind: kind, Server: 2, Name: "s2",
 		Realm: make([]byte, realmLen), Incarnation: 99, ToServer: 1,
 	}
 }
@@ -428,7 +428,7 @@ func TestHalfOpen(t *testing.T) {
 					return
 				}
 				held = append(held, c)
-				w, _ := proto.Marshal(&peerpb.Welcome{Version: 1, Server: 2, Name: "s2", Realm: make([]byte, realmLen)})
+				w, _ := proto.Marshal(&peerpb.Welcome{Version: maxVersion, Server: 2, Name: "s2", Realm: make([]byte, realmLen)})
 				_, _ = c.Write(appendFrame(nil, frameWelcome, w))
 			}
 		}()

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"errors"
 	"math/rand/v2"
+	"net"
 	"testing"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -37,7 +38,10 @@ func written(t testing.TB, n *node, e cluster.Envelope, m *pb.Message) []byte {
 
 // take reads frames as an append connection does, until one is bad or the end.
 func take(n *node, b []byte) error {
-	c := &conn{in: frameReader{r: bufio.NewReader(bytes.NewReader(b))}}
+	near, far := net.Pipe() // for the answers
+	defer far.Close()
+	c := newConn(near)
+	c.in = frameReader{r: bufio.NewReader(bytes.NewReader(b))}
 	err := n.peer(2).receiveAppends(&line{conn: c})
 	if errors.Is(err, errEnded) {
 		return nil

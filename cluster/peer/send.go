@@ -272,7 +272,7 @@ func (p *peer) serveAppend(c *conn, lane int) error {
 	}
 	defer p.detach(l, place)
 	defer q.setOpen(false, nil)
-	p.choice.opened(lane, c.speaks)
+	p.choice.opened(lane)
 	defer p.choice.closed(lane, false)
 	heard := make(chan error, 1)
 	go func() {

@@ -90,15 +90,10 @@ func (t *Transport) sendSnapshot(server uint64, e cluster.Envelope, m *pb.Messag
 		}
 	}()
 	w := &chunkWriter{c: c, stall: t.opts.Limits.Stall, buf: make([]byte, 0, chunkLen)}
-	var to io.Writer = w
-	if c.speaks >= offerVersion {
-		to = &offeredWriter{chunkWriter: w, offer: offer, patience: t.opts.Limits.Answer}
-	}
+	to := &offeredWriter{chunkWriter: w, offer: offer, patience: t.opts.Limits.Answer}
 	if err := w.stream(head, to, body); err != nil {
 		if w.err == nil { // an error of body
-			if c.speaks >= offerVersion {
-				t.cutOff(c, answer)
-			}
+			t.cutOff(c, answer)
 			return err
 		}
 		// The receiver's answer explains why writing failed.
@@ -139,11 +134,7 @@ func (t *Transport) giveUp(c *conn, answer chan error) error {
 // It closes offer.
 func readAnswers(c *conn, offer chan<- []byte) error {
 	defer close(offer)
-	expected := oneOf(frameAnswer, frameFailure)
-	if c.speaks >= offerVersion {
-		expected |= oneOf(frameOffer)
-	}
-	kind, payload, err := c.in.next(expected, true)
+	kind, payload, err := c.in.next(oneOf(frameAnswer, frameFailure, frameOffer), true)
 	if err == nil && kind == frameOffer {
 		offer <- payload
 		kind, payload, err = c.in.next(oneOf(frameAnswer, frameFailure), true)
@@ -316,12 +307,6 @@ func (p *peer) takeSnapshot(c *conn) error {
 			m.GetType(), e.Group, e.From, e.To, p.id)
 	}
 	r := &chunkReader{c: c, stall: stall}
-	if c.speaks < offerVersion {
-		if err := p.t.opts.Receiving.ReceiveSnapshot(p.id, e, m, r); err != nil {
-			return err
-		}
-		return r.finish()
-	}
 	offering := &offeringReader{chunkReader: r}
 	if err := p.t.opts.Receiving.ReceiveSnapshot(p.id, e, m, offering); err != nil {
 		return err

@@ -270,6 +270,9 @@ func TestDamagedSnapshotStreams(t *testing.T) {
 			if err := await(t, seen, "failure"); !errors.Is(err, ErrIncomplete) {
 				t.Fatalf("got %v", err)
 			}
+			if _, _, err := s.in.next(oneOf(frameOffer), false); err != nil {
+				t.Fatal(err)
+			}
 			kind, _, err := s.in.next(oneOf(frameAnswer, frameFailure), false)
 			if err != nil || kind != frameFailure {
 				t.Fatalf("answer %d, %v", kind, err)

@@ -13,9 +13,6 @@ import (
 // protocol. The other server gets it from its Options.OnStream. It ends when either side
 // closes it, when the server is no longer known, and when the transport is closed. ctx
 // bounds only the time until it stands.
-//
-// Servers of earlier versions refuse such connections. The caller must know that the other
-// server accepts them.
 func (t *Transport) DialStream(ctx context.Context, server uint64) (net.Conn, error) {
 	p := t.peer(server)
 	if p == nil {

@@ -10,28 +10,12 @@ import (
 	"strings"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
-
-	"github.com/perdure/perdure/cluster"
 )
 
 const (
 	registryFile  = "registry"
 	registryMagic = "perdure-raftlog 1 "
 )
-
-// The formats of a directory. Each begins with the first content that versions before it
-// would misread, so they can open the directory until then.
-const (
-	firstFormat    = 1
-	replacedFormat = 2 // the replicas of a group have changed: see cluster/membership.go
-	extendedFormat = 3 // a state machine has pages of a later kind: see cluster.Extended
-	// Each replicated level of a state machine has the next format.
-	newestFormat = extendedFormat + cluster.NewestLevel
-)
-
-// laterMode follows the mode in the registry of every format after the first. Versions
-// that know no formats compare the mode. They refuse the directory, and show this text.
-const laterMode = " of a later version (upgrade this server again)"
 
 // registry is a small file that exists in every mode. It records which copies were ever
 // promised to exist, under which boot of the machine the engine last ran, and whether
@@ -70,16 +54,6 @@ type registryCopy struct {
 
 func (c registryCopy) copy() Copy {
 	return Copy{ReplicaID: c.Replica, Epoch: c.Epoch, Voters: c.Voters}
-}
-
-// StoredLevel returns the highest replicated level that the engine in a directory has ever stored. It returns 0 if the
-// registry is missing or damaged; Open reports the damage.
-func StoredLevel(dir string) uint32 {
-	r, _ := loadRegistry(vfs.Default, dir)
-	if r == nil {
-		return 0
-	}
-	return uint32(max(0, r.Format-extendedFormat))
 }
 
 // loadRegistry returns nil if there is none.

@@ -45,7 +45,7 @@ const (
 	watermarkEntry  = 8 + 4 + 4*8
 )
 
-// ofJournal is no group. The last of its mark is the journal's Options.Written. Earlier releases keep that mark, and ignore it.
+// ofJournal is no group. The last of its mark is the journal's Options.Written.
 const ofJournal = 0
 
 func watermarkName(slot int) string { return fmt.Sprintf("watermark.%d", slot) }

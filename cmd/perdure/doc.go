@@ -9,8 +9,8 @@
 // what to do, and ends with a stable reason code. With -o json the error is an object.
 //
 // Every flag has an environment variable, which the help shows. A flag overrides its variable. The
-// variable of a repeatable flag holds a list with commas. Most flags of release 0.3.0 have a short
-// variable: --idle-timeout is PERDURE_IDLE_TIMEOUT. That of a later flag contains the command, as in
+// variable of a repeatable flag holds a list with commas. Most flags have a short
+// variable: --idle-timeout is PERDURE_IDLE_TIMEOUT. That of a new flag contains the command, as in
 // PERDURE_RESTORE_CHECK, so that it captures no variable which a script sets for another command.
 //
 // Client commands keep no state between runs, except for the session file of an import. The

@@ -2,10 +2,8 @@ package main
 
 import (
 	"cmp"
-	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -185,58 +183,6 @@ func TestServerAcceptsVariablesOfCommands(t *testing.T) {
 		server.Flags(flags)
 		if _, err := server.LoadConfig(flags, []string{variable + "=1"}); err != nil && strings.Contains(err.Error(), variable+" is not known") {
 			t.Error(err)
-		}
-	}
-}
-
-// A command names a variable only if that sets a flag.
-func TestWarningNeedsAnEffect(t *testing.T) {
-	for _, tc := range []struct {
-		args, variable string
-		warns          bool
-	}{
-		{"map ls", "PERDURE_COUNT=1", true},
-		{"map ls --count 2", "PERDURE_COUNT=1", false},
-		{"map ls", "PERDURE_COUNT=", false},
-		{"events --limit 2", "PERDURE_COUNT=1", false},
-		{"sub", "PERDURE_DURABLE=a,b", true},
-		{"sub", "PERDURE_DURABLE=a", false},
-		{"sub --durable a,b", "PERDURE_DURABLE=a,b", false},
-	} {
-		p := &cli.Program{Environ: []string{tc.variable}}
-		cmd, rest, err := rootFor(t, p).Find(strings.Fields(tc.args))
-		if err != nil || cmd.ParseFlags(rest) != nil {
-			t.Fatalf("%s: %v", tc.args, err)
-		}
-		var said strings.Builder
-		cmd.SetErr(&said)
-		if err := p.FromEnvironment(cmd); err != nil || strings.Contains(said.String(), tc.variable) != tc.warns {
-			t.Errorf("%s with %s says %q: %v", tc.args, tc.variable, &said, err)
-		}
-	}
-}
-
-// The directory is missing, so a restore that is not refused fails with 1 before it connects.
-func TestRestoreRefusesTheVariableOfStatus(t *testing.T) {
-	for _, tc := range []struct {
-		environ, flag string
-		code          int
-	}{
-		{"PERDURE_CHECK=true", "", cli.ExitUsage},
-		{"PERDURE_CHECK=1", "", cli.ExitUsage},
-		{"PERDURE_CHECK=yes", "", cli.ExitUsage},
-		{"PERDURE_CHECK=false", "", cli.ExitFailed},
-		{"PERDURE_CHECK=", "", cli.ExitFailed},
-		{"PERDURE_CHECK=true", "--check", cli.ExitFailed},
-		{"PERDURE_CHECK=true", "--check=false", cli.ExitFailed},
-		{"PERDURE_CHECK=true PERDURE_RESTORE_CHECK=true", "", cli.ExitFailed},
-	} {
-		var said strings.Builder
-		args := append([]string{"restore", filepath.Join(t.TempDir(), "missing")}, strings.Fields(tc.flag)...)
-		code := run(t.Context(), args, strings.NewReader(""), io.Discard, &said, strings.Fields(tc.environ))
-		named := strings.Contains(said.String(), tc.environ) && strings.Contains(said.String(), "--check=false")
-		if code != tc.code || named != (code == cli.ExitUsage) {
-			t.Errorf("%s restore %s ends with %d, want %d: %s", tc.environ, tc.flag, code, tc.code, &said)
 		}
 	}
 }

@@ -3,9 +3,7 @@
 package amqp
 
 import (
-	"fmt"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -77,23 +75,16 @@ func TestStoppingGatewayStoresTheLastPublishesOfAWorker(t *testing.T) {
 	})
 }
 
-// The next server to start may have release 0.4.0, which never deletes an abandoned queue.
-func TestStopLeavesNoAbandonedQueueBelowLevel(t *testing.T) {
-	for level, stays := range map[uint32]bool{2: false, 3: true} {
-		t.Run(fmt.Sprint("level ", level), func(t *testing.T) {
-			onSeveral(t, 3, func(t *testing.T, nodes []*node) {
-				ch := nodes[2].channel()
-				for _, name := range []string{"durable", "temporary"} {
-					ch.call(method{ID: wire.QueueDeclare, Queue: name, Durable: name == "durable", AutoDelete: true})
-					ch.consume(name)
-				}
-				synctest.Wait()
-				nodes[2].gateway.virtualHost("/").host.Level = func() uint32 { return level }
-				equal(t, "stopping", nodes[2].Close(t.Context()), nil)
-				ch = nodes[0].channel()
-				equal(t, "the durable queue exists", ch.exists("durable"), true)
-				equal(t, "the other queue exists", ch.exists("temporary"), stays)
-			})
-		})
-	}
+func TestStopKeepsAbandonedQueues(t *testing.T) {
+	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
+		ch := nodes[2].channel()
+		for _, name := range []string{"durable", "temporary"} {
+			ch.call(method{ID: wire.QueueDeclare, Queue: name, Durable: name == "durable", AutoDelete: true})
+			ch.consume(name)
+		}
+		equal(t, "stopping", nodes[2].Close(t.Context()), nil)
+		ch = nodes[0].channel()
+		equal(t, "the durable queue exists", ch.exists("durable"), true)
+		equal(t, "the other queue exists", ch.exists("temporary"), true)
+	})
 }

@@ -40,6 +40,7 @@ func (n *node) recoversEach(left string, without ...string) (stored int) {
 		stored += must(r.Stored, err)
 	}
 	time.Sleep(65 * time.Second) // until the gateway looks for new dead-letter buffers
+	synctest.Wait()
 	return stored
 }
 
@@ -47,20 +48,16 @@ func (n *node) recoversEach(left string, without ...string) (stored int) {
 func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
-		level  uint32 // of the gateways
 		routed bool
 		left   string
 	}{
-		"store of letters":       {2, true, "amqp-letters the dead-letter target of queue work full 2"},
-		"buffer for a queue":     {3, true, "amqp queue parked full 2"},
-		"buffer without a route": {3, false, "amqp the dead-letter target of queue work full 2"},
+		"buffer for a queue":     {true, "amqp queue parked full 2"},
+		"buffer without a route": {false, "amqp the dead-letter target of queue work full 2"},
 	} {
-		declare := func(n *node, ch testChannel) {
+		declare := func(ch testChannel) {
 			ch.keeping("work", "amq.fanout")
 			ch.queue("other", expiresTo("amq.direct")...)
 			ch.bind("free", "amq.direct", "other")
-			synctest.Wait()
-			n.gateway.virtualHost("/").host.Level = func() uint32 { return c.level }
 		}
 		t.Run(name, func(t *testing.T) {
 			promotedFrom(t, func(east *node, old testChannel) {
@@ -68,7 +65,7 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 				if c.routed {
 					old.fanned("parked", refusesAbove(0)...)
 				}
-				declare(east, old)
+				declare(old)
 				old.publish("", "work", "old", "old", "old")
 				time.Sleep(time.Second)
 				old.publish("", "other", "fits")
@@ -77,7 +74,7 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 				ch.queue("free")
 				ch.queue("latest", "x-max-length", 1)
 				ch.fanned("parked", "x-max-length", 3)
-				declare(west, ch)
+				declare(ch)
 				ch.publish("", "latest", "new")
 				ch.publish("", "parked", "a", "b")
 				time.Sleep(time.Second)

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -48,6 +47,7 @@ func (n *node) worksOff(queue string, bodies ...string) {
 		ch.ack(ch.receive(body).Tag)
 	}
 	time.Sleep(2 * time.Second)
+	synctest.Wait()
 	ch.quiet()
 	ch.close()
 }
@@ -221,33 +221,6 @@ func TestNextGatewayContinuesWaitingLetters(t *testing.T) {
 		n.channel().publish("", "work", "later")
 		n.hasLetters("work", "from 9")
 		n.worksOff("full", append(numbers(0, 10), "later")...)
-	})
-}
-
-func TestLettersBelowLevelNeedNoBuffer(t *testing.T) {
-	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
-		ch.fanned("full", refusesAbove(1)...)
-		ch.queue("work", expiresTo("amq.fanout")...)
-		ch.keeping("kept", "missing")
-		var level atomic.Uint32
-		level.Store(2)
-		synctest.Wait()
-		n.gateway.virtualHost("/").host.Level = level.Load
-		ch.publish("", "work", "a", "a", "a")
-		ch.publish("", "kept", "b")
-		n.hasLetters("work", "")
-		equal(t, "letters where release 0.4.0 finds them", must(admin.Durable(t.Context(), "amqp-letters", "letters")).Pending, 3)
-		time.Sleep(time.Minute)
-		for s, err := range n.Connect().Browse(t.Context(), "amqp-letters", client.OfDurable("letters")) {
-			if tries := must(s, err).FailedDeliveries(); string(s.Body()) == "b" && tries > 15 {
-				t.Errorf("the letter without a route has had %d tries", tries)
-			}
-		}
-		level.Store(3)
-		time.Sleep(time.Minute)
-		n.hasLetters("kept", "from 1, unrouted 1")
-		n.worksOff("full", "a", "a", "a")
 	})
 }
 

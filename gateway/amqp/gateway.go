@@ -275,7 +275,7 @@ func (g *gateway) runVirtualHost(v *virtualHost) error {
 		Unrouted:      func(exchange, key string) { g.noteUnrouted(v.Name, exchange, key) },
 
 		Name: v.Name, Messages: v.Messages, Topology: v.Topology, Letters: v.Letters, Server: g.server.Name(), Logger: g.server.Logger(),
-		Level: g.server.Level, JoinGroup: true, Lost: lost, IsOpen: g.isOpen, Stopping: g.stopping.Load,
+		JoinGroup: true, Lost: lost, IsOpen: g.isOpen, Stopping: g.stopping.Load,
 	})
 	if err != nil {
 		return err

@@ -66,9 +66,6 @@ func PlanImport(ctx context.Context, c *client.Client, v realm.VirtualHost, all 
 		return nil, err
 	}
 	defer h.Close()
-	if err := h.LearnLevel(); err != nil {
-		return nil, err
-	}
 	e, err := h.Draft()
 	if err != nil {
 		return nil, err
@@ -90,9 +87,7 @@ func planOn(e *topology.Editor, newID func() string, all []Definition) []Verdict
 	for i, d := range all {
 		_, exists := d.lookUp(e.Topology)
 		before := e.Edits()
-		if d.Governs() && !e.MayRaise() {
-			verdicts[i] = d.belowLevel()
-		} else if d.Kind == "binding" && (refused[[2]string{"exchange", d.Source}] || refused[[2]string{d.Type, d.Name}]) {
+		if d.Kind == "binding" && (refused[[2]string{"exchange", d.Source}] || refused[[2]string{d.Type, d.Name}]) {
 			verdicts[i].Refusal = "its source or its destination is left out"
 		} else if refusal, ok := errors.AsType[*wire.Error](d.edit(e, newID)); ok {
 			verdicts[i].Refusal, refused[[2]string{d.Kind, d.Name}] = refusal.Text, true
@@ -199,17 +194,12 @@ func encoded(value any, fits *bool) wire.Value {
 // Import carries out the definitions that PlanImport has accepted. It calls done for each, from several goroutines. A repeat does no harm.
 // After a [WaitingError], no repeat is needed.
 func Import(ctx context.Context, c *client.Client, v realm.VirtualHost, all []Definition, done func()) error {
-	status, err := c.Admin().Status(ctx)
-	if err != nil {
-		return err
-	}
 	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
-	h.Level = func() uint32 { return status.Level }
-	if err := storeAll(ctx, c, h, v.QuorumDefaults.At(status.Level), all, done); err != nil {
+	if err := storeAll(ctx, c, h, v.QuorumDefaults, all, done); err != nil {
 		return err
 	}
 	return awaitQueues(h, all) // outside the group, whose active member must be a server

@@ -23,18 +23,6 @@ func (d *Definition) Governs() bool {
 	return d.Kind == KindPolicy || d.Kind == KindOperatorPolicy || d.Kind == KindQueueType
 }
 
-// LevelTooLow is the refusal of a policy in a realm that cannot store it yet.
-const LevelTooLow = "below level 3, a policy reaches only the queues and exchanges of the file, and none that programs declare later"
-
-// belowLevel judges a definition that governs, in such a realm. It only warns if messages flow alike without the definition.
-func (d *Definition) belowLevel() Verdict {
-	if p, err := d.asPolicy(); d.Kind != KindQueueType && (err != nil || p.Acts()) {
-		return Verdict{Refusal: LevelTooLow}
-	}
-	return Verdict{Warnings: []string{fmt.Sprintf("%s %q is left out for queues that programs declare later; "+
-		"run perdure realm upgrade, and import the file again", d.Kind, d.Name)}}
-}
-
 func (d *Definition) asPolicy() (topology.Policy, error) {
 	fits := true
 	p := topology.Policy{Name: d.Name, Operator: d.Kind == KindOperatorPolicy, Pattern: d.Key, ApplyTo: d.Type, Priority: d.Priority}

@@ -122,12 +122,10 @@ func TestOwnerThatNeverAnswers(t *testing.T) {
 		ch, c := n.channel(), n.keeper()
 		ch.queue("first")
 		must(c.Group(t.Context(), "amqp-topology", "amqp-topology", client.Descriptor("mute")))
-		for _, answers := range []bool{false, true} { // a gateway of release 0.4.0 does not promise it
-			n.putEntries(map[string]wire.Table{"d/mute": args("server", "s9", "answers", answers), "q/mute-1": args("name", "own", "door", "mute", "connection", 1)})
-			began := time.Now()
-			ch.refused(declareOwn, wire.ResourceLocked, "exclusive access")
-			equal(t, "the method has waited", time.Since(began) > 10*time.Second, answers)
-		}
+		n.putEntries(map[string]wire.Table{"d/mute": args("server", "s9", "answers", true), "q/mute-1": args("name", "own", "door", "mute", "connection", 1)})
+		began := time.Now()
+		ch.refused(declareOwn, wire.ResourceLocked, "exclusive access")
+		equal(t, "the method has waited", time.Since(began) > 10*time.Second, true)
 	})
 }
 

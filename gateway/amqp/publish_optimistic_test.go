@@ -3,15 +3,10 @@
 package amqp
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io/fs"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -466,35 +461,4 @@ func TestPublisherMayNameOnlyTheRoutes(t *testing.T) {
 			}
 		}
 	})
-}
-
-func TestNoOptimisticPublishesBelowLevel(t *testing.T) {
-	onOne(t, func(t *testing.T, n *node) {
-		pub := n.syncPublisher("confirms")
-		time.Sleep(time.Second)
-		synctest.Wait()
-		n.gateway.virtualHost("/").host.Level = func() uint32 { return 2 }
-		pub.queue("work")
-		pub.store("", "work", "m")
-		n.optimisticWere(0, 0)
-		c := n.Connect()
-		m := topologyMap(t, c)
-		equal(t, "the revision of the key routes", must(m.Get(t.Context(), "routes")).Revision, 0)
-
-		// A leader of release 0.4.0 must be able to repeat the entry for a change by one of its gateways.
-		tx := c.Tx().ExpectVersion(m, "head", must(m.Get(t.Context(), "head")).Version())
-		must(tx.Put(m, "head", []byte("an old door's head")).Commit(t.Context()))
-		eventually(t, "the log has the change", func() bool { return n.hasOnDisk("an old door's head") })
-		equal(t, "the leader has added the deletion of the key", n.hasOnDisk("\x06routes"), false)
-	})
-}
-
-// hasOnDisk reports whether a file of the server contains a text.
-func (n *node) hasOnDisk(text string) (found bool) {
-	equal(n.T, "walking", filepath.WalkDir(n.Config.Data, func(path string, _ fs.DirEntry, _ error) error {
-		content, _ := os.ReadFile(path) // it may be a directory, or gone
-		found = found || bytes.Contains(content, []byte(text))
-		return nil
-	}), nil)
-	return found
 }

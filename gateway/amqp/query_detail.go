@@ -17,7 +17,7 @@ import (
 	"github.com/perdure/perdure/server/metrics"
 )
 
-// oldestAge returns the age of the first message of a durable. It is 0 if there is none, or if the leader runs release 0.4.0.
+// oldestAge returns the age of the first message of a durable. It is 0 if there is none.
 func oldestAge(d *client.DurableInfo) time.Duration {
 	if d.FirstStamp == 0 {
 		return 0

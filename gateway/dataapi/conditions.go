@@ -58,7 +58,7 @@ func (want condition) delegate(tx *client.Tx, m *client.Map, key string) bool {
 // If a store cannot check the condition, changeKey reads the key, and demands that it has not changed since. Otherwise it begins again.
 func (c *call) changeKey(ctx context.Context, m *client.Map, change func(tx *client.Tx, key string)) ([]client.Receipt, error) {
 	key, want := c.name("key"), conditionOf(c.r)
-	for last := (*client.Version)(nil); ; {
+	for {
 		tx, err := c.begin()
 		if err != nil {
 			return nil, err
@@ -89,10 +89,9 @@ func (c *call) changeKey(ctx context.Context, m *client.Map, change func(tx *cli
 		switch receipts, err := tx.Commit(ctx); {
 		case isUnmet(err) && !holds:
 			return nil, want.unmet(e)
-		case !isUnmet(err) || last != nil && *last == e.Version(): // a leader of 0.3.0 does not mark a reused key
+		case !isUnmet(err):
 			return receipts, err
 		}
-		last = new(e.Version())
 	}
 }
 

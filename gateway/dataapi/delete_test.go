@@ -58,21 +58,16 @@ func testRepeatedDeletionSparesANewerDurable(t *testing.T) {
 	v.Do("PUT "+work, shared).Has("created", "true")
 }
 
-func TestDeletionRefusesOnlyTheKeysOfOldPackages(t *testing.T) {
+func TestDeletionTakesEveryFormOfKey(t *testing.T) {
 	t.Parallel()
-	testnet.Bubble(t, testDeletionRefusesOnlyTheKeysOfOldPackages)
+	testnet.Bubble(t, testDeletionTakesEveryFormOfKey)
 }
 
-func testDeletionRefusesOnlyTheKeysOfOldPackages(t *testing.T) {
+func testDeletionTakesEveryFormOfKey(t *testing.T) {
 	_, v := single(t)
 	const uuid = "3f2b8c1e9d7a4b6c8e5f0a1b2c3d4e5f"
-	for _, key := range []string{uuid, "3f2b8c1e-9d7a-4b6c-8e5f-0a1b2c3d4e5f", "perdure-auto:1:a"} {
+	for _, key := range []string{uuid, "3f2b8c1e-9d7a-4b6c-8e5f-0a1b2c3d4e5f", "perdure-auto:1:a", "0123456789abcdef0123456789abcdef", "q83vEjRWeJCrze8SNFZ4+/Cr"} {
 		v.Do("PUT "+work, nil).Has("created", "true")
-		v.With("Idempotency-Key", key).Do("DELETE "+work, nil)
-	}
-	for _, key := range []string{uuid, "0123456789abcdef0123456789abcdef", "q83vEjRWeJCrze8SNFZ4+/Cr"} {
-		v.With("Idempotency-Key", key).Ask("DELETE "+work+"?timeout=8000ms", nil).Refused(400, "INVALID_ARGUMENT", "add a prefix such as delete-")
-		v.Do("PUT "+work, nil).Has("created", "true")
-		v.With("Idempotency-Key", "delete-"+key).Do("DELETE "+work+"?timeout=8000ms", nil)
+		v.With("Idempotency-Key", key).Do("DELETE "+work+"?timeout=8000ms", nil)
 	}
 }

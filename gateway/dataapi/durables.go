@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"regexp"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -14,7 +13,7 @@ import (
 
 var durableKinds = map[string]client.Kind{"shared": client.KindShared, "last-value": client.KindLastValue, "map": client.KindMap}
 
-// described is a durable after a request has created, found or changed it. A leader of an earlier version tells no rules.
+// described is a durable after a request has created, found or changed it.
 type described struct {
 	Matcher  json.RawMessage `json:"matcher,omitempty" types:"object"`
 	Rules    json.RawMessage `json:"rules,omitempty" types:"object"`
@@ -126,18 +125,6 @@ func deleteDurable(ctx context.Context, c *call) (any, error) {
 		return nil, err
 	case key == "":
 		return done{}, c.own.Admin().Unsubscribe(ctx, c.endpoint, c.name("durable"))
-	case keyOfOldPackage.MatchString(key) && (c.Has("timeout") || !bareUUID.MatchString(key)):
-		return nil, httpjson.Invalid("nothing was deleted: add a prefix such as delete- to this Idempotency-Key, or give a UUID with hyphens. " +
-			"This route refuses keys of this form, because the packages of 0.3.0 send them to delete a key of a map, " +
-			"and a proxy that decodes paths can send such a request here")
 	}
 	return done{}, c.own.Admin().UnsubscribeOnce(ctx, key, c.endpoint, c.name("durable"))
 }
-
-// The packages of 0.3.0 delete a durable without an idempotency key, and a key of a map with a random one. A proxy that decodes paths
-// turns the deletion of the map's key ../../../durables/work into that of a durable. Only the idempotency key shows that.
-// A UUID without hyphens has the form of Python's keys, but the packages also send a timeout.
-var (
-	keyOfOldPackage = regexp.MustCompile(`^([0-9a-f]{32}|[A-Za-z0-9+/]{24})$`)
-	bareUUID        = regexp.MustCompile(`^.{12}4...[89ab].{15}$`)
-)

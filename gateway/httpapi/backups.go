@@ -59,11 +59,8 @@ func createBackup(ctx context.Context, c *call) (*storedBackup, error) {
 		return nil, httpjson.Failuref(string(backup.Occupied), "%s exists on server %s; choose another name", b.Directory, b.Server)
 	}
 	part := filepath.Join(c.api.backupsDir(), unfinished)
-	// If the server died during a backup that had paused links, this one takes over its directory and resumes them.
-	if _, err := os.Lstat(filepath.Join(part, backup.PausedLinksFile)); err != nil {
-		if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
-			return nil, err
-		}
+	if err := errors.Join(os.RemoveAll(part), os.Mkdir(part, 0o700)); err != nil {
+		return nil, err
 	}
 	err := c.writeBackup(ctx, b, part)
 	if b.Manifest != nil {

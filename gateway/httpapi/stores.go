@@ -51,13 +51,7 @@ func getDurable(ctx context.Context, c *call) (*shownDurable, error) {
 	if err != nil {
 		return nil, err
 	}
-	rules := rulesByKey(d.RulesText) // nil if the leader runs an earlier release, and this server's definition lacks the durable
-	if r := c.api.server.Definition().RulesOf(d.Store, d.Name, d.Dynamic, d.Template); r != nil && rules == nil {
-		rules = map[string]any{}
-		for _, rule := range r.InForce() {
-			rules[rule.Key] = rule.Value
-		}
-	}
+	rules := rulesByKey(d.RulesText)
 	delete(rules, "durable_ttl") // ttl has it
 	return &shownDurable{d, verdictOn(d), rules, rulesByKey(d.OwnRules), d.TTL, d.Expires}, nil
 }

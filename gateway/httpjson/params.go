@@ -126,16 +126,15 @@ func TooLarge(most int64) *Failure {
 }
 
 // AsText returns a body in UTF-8. It accepts what editors and shells save.
-func AsText(body []byte) (_ []byte, err error) {
-	if usual := len(body) > 1 && body[0] == '{' && body[1] != 0; !usual {
-		if body, err = usertext.Decode(body); err != nil {
-			return nil, Invalid("the body cannot be read: %v", err)
-		}
+func AsText(body []byte) ([]byte, error) {
+	if len(body) > 1 && body[0] == '{' && body[1] != 0 && utf8.Valid(body) {
+		return body, nil // the usual body needs no copy
 	}
-	if !utf8.Valid(body) {
-		return nil, Invalid("the body is not UTF-8; %s", usertext.NotUTF8(body))
+	text, err := usertext.Decode(body)
+	if err != nil {
+		return nil, Invalid("in the body, %v", err)
 	}
-	return body, nil
+	return text, nil
 }
 
 // BeginsLikeObject reports whether the sender of a text has probably meant a JSON object. cmd.exe keeps single quotes around it.

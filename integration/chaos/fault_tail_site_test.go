@@ -183,15 +183,12 @@ func (u *turn) account(g *ledger, consumed map[message.ID]bool) error {
 			return err
 		}
 		exported = nil
-		warnings, err := u.admin.SiteLost(ctx, client.LostQuery{Cluster: "main", Store: g.store}, func(s client.Stored) error {
-			m, err := s.Message()
-			if err == nil {
-				exported = append(exported, stored{id: s.ID(), body: string(m.Body)})
-			}
-			return err
+		report, err := u.admin.LostMessages(ctx, client.LostQuery{Cluster: "main", Store: g.store}, func(l *client.LostMessage) error {
+			exported = append(exported, stored{id: l.ID, body: string(l.Message.Body)})
+			return nil
 		})
-		if err == nil && len(warnings) > 0 {
-			err = fmt.Errorf("site lost warns: %q", warnings)
+		if err == nil && len(report.Warnings) > 0 {
+			err = fmt.Errorf("site lost warns: %q", report.Warnings)
 		}
 		return err
 	}); err != nil {

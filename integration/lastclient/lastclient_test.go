@@ -31,12 +31,23 @@ var differences = map[string]string{
 	"client/TestIDsRiseWithoutSurvivors":             "it expects a restored store to continue with the next id; its ids still rise",
 	"client/TestRaiseLevels":                         "it expects level 4 to be the newest",
 	"client/TestRealmCalls":                          "its fake server expects the method that deletes, which ApplyRealm now calls only with AllowDelete",
-	"client/TestEarlierServerIsNamed":                "its fake server of an early release lacks the method that ApplyRealm now calls",
 }
 
 // withdrawn has the tests of the release that use a name which its manual does not show, and which this version lacks.
 // They would not compile. The keys are their files.
 var withdrawn = map[string]string{"client/traps_test.go": "TestSharingMapsAreReported"}
+
+// respelled replaces such names where other tests need the same function or file.
+var respelled = strings.NewReplacer("EndedDeliveries()", "FailedDeliveries()", " HoldLevel: hold,", "")
+
+// ofOlderServers has the tests that need a server from before release 0.6, a fake of one, or a realm below level 4.
+// They do not run, because some would never end.
+var ofOlderServers = strings.Fields(`
+	client/TestAwaitedAcknowledgementsLeaveWhenTheWorkIsDone client/TestCallsThatNoServerKnows client/TestEarlierServerIsNamed
+	client/TestEarlierServersAndDurables client/TestEarlierServersRefuseLimits client/TestFullStoreKeepsDeadLetters client/TestKeepMessages
+	client/TestLeadCluster client/TestOneServerKnowsTheCall client/TestPublishKeyIsNeverSentWithoutASession
+	client/TestPublishKeyIsWithheldFromAnEarlierVersion client/TestRangeNeverMixesTwoMoments client/TestStreamsEndAtLastingFaults
+	client/TestStreamsResumeAlike client/TestSubjectsAtEarlierServers client/TestSubscribeRefusals client/TestTransactionInFullStoreRaisesLevel`)
 
 // tags selects all tests of the release.
 const tags = "integration"
@@ -65,6 +76,12 @@ func TestLastClient(t *testing.T) {
 		if _, ok := tests[name]; !ok || reason == "" {
 			t.Errorf("differences: the release has no test %s, or its reason is missing", name)
 		}
+	}
+	for _, name := range ofOlderServers {
+		if _, ok := tests[name]; !ok {
+			t.Errorf("ofOlderServers: the release has no test %s", name)
+		}
+		delete(tests, name)
 	}
 	var (
 		mu         sync.Mutex
@@ -121,13 +138,10 @@ func build(t *testing.T) map[string]releasedTest {
 			t.Fatal(err)
 		}
 		if strings.HasSuffix(head.Name.Name, "_test") {
-			replace[filepath.Join(root, file)], dirs[filepath.Dir(file)] = released, true
+			replace[filepath.Join(root, file)], dirs[filepath.Dir(file)] = adapted(t, released, withdrawn[file]), true
 		}
 	}
 	work := t.TempDir()
-	for file, name := range withdrawn {
-		replace[filepath.Join(root, file)] = copyWithout(t, filepath.Join(*source, file), name)
-	}
 	overlay := filepath.Join(work, "overlay.json")
 	text, _ := json.Marshal(map[string]any{"Replace": replace}) // it has only texts
 	if err := os.WriteFile(overlay, text, 0o600); err != nil {
@@ -147,19 +161,23 @@ func build(t *testing.T) map[string]releasedTest {
 	return tests
 }
 
-// copyWithout returns the path of a copy of a file that lacks one function.
-func copyWithout(t *testing.T, file, function string) string {
-	text, err := os.ReadFile(file)
+// adapted returns the path of a respelled copy of a file. The copy lacks the function, unless that is "".
+func adapted(t *testing.T, file, function string) string {
+	saved, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	before, rest, found := strings.Cut(string(text), "\nfunc "+function+"(")
-	_, after, ends := strings.Cut(rest, "\n}\n")
-	if !found || !ends {
-		t.Fatalf("%s has no function %s; remove it from withdrawn", file, function)
+	text := respelled.Replace(string(saved))
+	if function != "" {
+		before, rest, found := strings.Cut(text, "\nfunc "+function+"(")
+		_, after, ends := strings.Cut(rest, "\n}\n")
+		if !found || !ends {
+			t.Fatalf("%s has no function %s; remove it from withdrawn", file, function)
+		}
+		text = before + after
 	}
 	path := filepath.Join(t.TempDir(), filepath.Base(file))
-	if err := os.WriteFile(path, []byte(before+after), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	return path

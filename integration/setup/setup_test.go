@@ -43,7 +43,6 @@ func TestMistakesEndTheServerBeforeItHasData(t *testing.T) {
 			"no one could log in": func(c *server.Config) { c.SetupRealm, c.SetupUser, c.SetupPasswordFile = secured, "", "" },
 			"setup_definitions: ": func(c *server.Config) { c.SetupDefinitions = secured },
 			"--listen-amqp":       func(c *server.Config) { c.ListenAMQP = "" },
-			"newest level":        func(c *server.Config) { c.HoldLevel = true },
 		} {
 			r := newRig(t, 1)
 			change(&r.configs[0])

@@ -20,7 +20,7 @@ func (w *world) compact() {
 	}
 	n.call(func(cluster.Now) {
 		if n.svc.Level() < store.LevelCompact {
-			if n.svc.Revision() > 0 && !w.keeps && w.chance(0.1) { // for holders, the leader raises the level by itself
+			if n.svc.Revision() > 0 && w.chance(0.1) {
 				n.propose(store.AppendRaise(nil, store.LevelCompact), func(store.Result, error) {})
 			}
 			return

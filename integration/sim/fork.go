@@ -27,6 +27,8 @@ func (w *world) forking(m *store.Machine, definition []byte) (command []byte, re
 		return store.AppendRaise(nil, store.LevelIndependentMaps), false
 	case w.queues && m.Level() < store.LevelQueues:
 		return store.AppendRaise(nil, store.LevelQueues), false
+	case w.keeps && m.Level() < store.LevelHolders:
+		return store.AppendRaise(nil, store.LevelHolders), false
 	case w.epoch == 0 || m.Revision() != 0 || definition[0] == kindRaise:
 		return definition, true
 	case m.Level() < store.LevelFork:

@@ -102,7 +102,7 @@ func (k *kinds) deploy() {
 	k.openLedger()
 	w.fixedRules = k.rules
 	w.deployAgain(1, store.AppendDefine(nil, &w.definition, k.rules))
-	if w.opts.Seed%2 == 0 && !w.keeps { // for holders, the leader raises the level by itself
+	if w.opts.Seed%2 == 0 && !w.keeps {
 		w.after(w.draw(int64(w.opts.Steps)*w.setup.pace/2), func() { w.deployAgain(1, store.AppendRaise(nil, store.NewestLevel)) })
 	}
 	if w.setup.suspend > 0 {

@@ -19,7 +19,6 @@ func (k *kinds) equip(n *node) {
 	n.svc.OnReplay = n.chore(n.backfill)
 	n.svc.OnFailed = n.chore(n.bury)
 	n.svc.Patience = func() int64 { return clientTimeout }
-	n.svc.MayRaise = func(store.Level) bool { return k.w.keeps }
 	n.svc.Hasty = k.w.opts.Mutant == HastyLapse
 	n.svc.Disorderly = k.w.opts.Mutant == PassWithheld
 }

@@ -1,10 +1,12 @@
 package certs
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"sync"
@@ -102,10 +104,7 @@ func readText(name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	if text, err = usertext.Decode(text); err != nil {
-		return nil, fmt.Errorf("%s: %w", name, err)
-	}
-	return text, nil
+	return io.ReadAll(usertext.NewReader(bytes.NewReader(text))) // the caller recognizes DER
 }
 
 // lookEvery is how often a Keeper looks whether the files have changed.

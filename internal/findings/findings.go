@@ -22,7 +22,6 @@ const (
 const (
 	DiskFull         = "disk-full"
 	Damage           = "damage"
-	Clock            = "clock"
 	Standby          = "standby"
 	SharedServer     = "shared-server"
 	ResizeStalled    = "resize-stalled"

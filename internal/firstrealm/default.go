@@ -19,7 +19,7 @@ const (
 	OfDev = "the default realm"
 )
 
-// The last line of a setup's definition may say that the realm takes the place of another one. Earlier releases read a comment there.
+// The last line of a setup's definition may say that the realm takes the place of another one.
 const (
 	SawBackups = "\n# The setup has found the backups of another realm. Delete this line to begin empty.\n"
 	SawServers = "\n# A server of another realm has called the setup's realm. Delete this line to begin empty.\n"

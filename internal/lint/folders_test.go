@@ -12,11 +12,10 @@ import (
 // folderProblem judges an import by the top folders. A new line in the table of layers cannot allow what it refuses.
 func folderProblem(dir, imported string) string {
 	from, to := topFolder(dir), topFolder(imported)
-	forwards := dir == "server/httpapi" || dir == "server/console"
 	switch {
 	case from == "internal" && !slices.Contains([]string{"api", "message", "internal"}, to):
 		return dir + " imports " + imported + ", but internal is the bottom layer; move the package beside its owner"
-	case from == "server" && !forwards && slices.Contains([]string{"client", "gateway", "embedded"}, to):
+	case from == "server" && slices.Contains([]string{"client", "gateway", "embedded"}, to):
 		return dir + " imports " + imported + "; a client of the server belongs in gateway or embedded"
 	}
 	return ""

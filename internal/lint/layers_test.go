@@ -131,8 +131,6 @@ var layers = []layer{
 		"client/backup/backups", "internal/heap", "internal/loglevel", "gateway/amqp/amqpapi", "embedded/internal/setup")},
 
 	// These only forward old names. No other package in server may import a gateway.
-	{"server/httpapi", of("gateway/httpapi", "server")},
-	{"server/console", of("gateway/console")},
 
 	// The command line. The kit comes first, then the groups of commands.
 	{"cmd/perdure/internal/contexts", of("client", "realm", "internal/usertext", "internal/wholefile")},
@@ -306,7 +304,7 @@ func TestLayersSeePlantedImports(t *testing.T) {
 		{"server/internal/control/fresh", module + "server/internal/rpc/admin", 1},
 		{"server/internal/control/fresh", module + "server/inproc", 1},
 		{"server/internal/rpc/fresh", module + "server", 1},
-		{"server/internal/rpc/fresh", module + "server/httpapi", 1},
+		{"server/internal/rpc/fresh", module + "gateway/httpapi", 1},
 		{"server/internal/base/fresh", module + "server/internal/state/route", 1},
 		{"server/service", module + "server/fault", 1},
 		{"server/fresh", "fmt", 1},

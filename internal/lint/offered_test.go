@@ -15,7 +15,7 @@ const notOffered = "This package is not offered to users, and may change in any 
 var exposed = strings.Fields(`
 	cluster cluster/clustertest cluster/journal cluster/peer cluster/promotion cluster/raftlog durable durable/dispatch gateway/dataapi
 	gateway/httpjson gateway/openapi gateway/openapi/openapitest integration/faulty integration/greedy integration/harness integration/model
-	integration/sim realm/catalog server/access server/audit server/console server/fault server/history server/httpapi server/inproc
+	integration/sim realm/catalog server/access server/audit server/fault server/history server/inproc
 	server/meter server/metrics server/service server/states store store/forward`)
 
 // offered returns the packages in the table of docs/reference/promises.md. The section api of .ci/run reads the same cells.

@@ -57,9 +57,6 @@ func (d Digest) WrappedIn(stored string) bool {
 	return err == nil && p.inner.algorithm == d.algorithm && p.matches(d.secret())
 }
 
-// Wraps reports whether a hash has the form of [Digest.Wrap]. Release 0.4.0 accepts no password for such a hash.
-func Wraps(stored string) bool { return strings.HasPrefix(stored, wrapPrefix) }
-
 // of returns the digest of a password, with the algorithm and the salt of d. Like RabbitMQ, it takes the bytes as they are.
 func (d Digest) of(password []byte) Digest {
 	h := algorithms[d.algorithm]()

@@ -26,7 +26,7 @@ func TestWrappedDigestAcceptsOnlyItsPassword(t *testing.T) {
 			t.Fatal(err)
 		}
 		stored := d.Wrap()
-		if CheckHash(stored) != nil || !Wraps(stored) || !strings.HasPrefix(stored, c.begins) || strings.Contains(stored, string(d.secret())) {
+		if CheckHash(stored) != nil || !strings.HasPrefix(stored, c.begins) || strings.Contains(stored, string(d.secret())) {
 			t.Errorf("%q: the hash is %s", c.password, stored)
 		}
 		if got := Verify(stored, []byte(c.password)); got != (c.password != "") {

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/gofrs/flock"
 	"google.golang.org/protobuf/proto"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
@@ -39,7 +40,7 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // close it.
 type Log struct {
 	dir               string
-	lock              *os.File
+	lock              *flock.Flock
 	file              *os.File // nil before Rewrite
 	snapshot, changes int      // bytes in the file
 }
@@ -49,15 +50,19 @@ func Open(dir string) (*Log, error) {
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err
 	}
-	f, err := lock(filepath.Join(dir, "lock"))
+	lock := flock.New(filepath.Join(dir, "lock"))
+	locked, err := lock.TryLock()
 	if err != nil {
 		return nil, err
 	}
-	return &Log{dir: dir, lock: f}, nil
+	if !locked {
+		return nil, ErrLocked
+	}
+	return &Log{dir: dir, lock: lock}, nil
 }
 
 // Close releases the directory.
-func (l *Log) Close() error { return errors.Join(release(&l.file), release(&l.lock)) }
+func (l *Log) Close() error { return errors.Join(release(&l.file), l.lock.Close()) }
 
 func release(f **os.File) (err error) {
 	if *f != nil {

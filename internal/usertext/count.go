@@ -1,21 +1,17 @@
 package usertext
 
 import (
-	"fmt"
-	"strings"
+	"math/big"
+
+	"github.com/dustin/go-humanize"
 )
 
 // Grouped writes a number with a comma between thousands.
 func Grouped[T ~int | ~int64 | ~uint64](n T) string {
-	s := fmt.Sprint(n)
-	sign := ""
-	if strings.HasPrefix(s, "-") {
-		sign, s = "-", s[1:]
+	if n > 0 {
+		return humanize.BigComma(new(big.Int).SetUint64(uint64(n))) // it may exceed an int64
 	}
-	for i := len(s) - 3; i > 0; i -= 3 {
-		s = s[:i] + "," + s[i:]
-	}
-	return sign + s
+	return humanize.Comma(int64(n))
 }
 
 // Count writes a number of things, such as "no messages", "1 message" and "2,000 messages".

@@ -1,45 +1,23 @@
 package usertext
 
 import (
-	"slices"
 	"strings"
+	"unicode/utf8"
+
+	"github.com/hbollon/go-edlib"
 )
 
-// EditDistance counts the insertions, deletions, substitutions and exchanges of
-// neighbours that turn a into b. It gives up, with bound, when there are bound
-// or more: words can be long.
+// longestWord bounds the words that EditDistance compares, because its time is the product of their lengths.
+const longestWord = 256
+
+// EditDistance counts the insertions, deletions, substitutions and exchanges of neighbours that turn a into b.
+// It returns bound if there are that many or more.
 func EditDistance(a, b string, bound int) int {
-	s, t := []rune(a), []rune(b)
-	if max(len(s)-len(t), len(t)-len(s)) >= bound {
+	m, n := utf8.RuneCountInString(a), utf8.RuneCountInString(b)
+	if max(m-n, n-m) >= bound || m > longestWord {
 		return bound
 	}
-	before, previous, row := make([]int, len(t)+1), make([]int, len(t)+1), make([]int, len(t)+1)
-	for j := range previous {
-		previous[j] = j
-	}
-	for i := 1; i <= len(s); i++ {
-		// Cells that are bound or more away from the diagonal have at least that value.
-		first, last := max(1, i-bound), min(len(t), i+bound)
-		row[first-1] = i
-		if last < len(t) {
-			row[last+1] = bound
-		}
-		for j := first; j <= last; j++ {
-			cost := 1
-			if s[i-1] == t[j-1] {
-				cost = 0
-			}
-			row[j] = min(previous[j]+1, row[j-1]+1, previous[j-1]+cost)
-			if i > 1 && j > 1 && s[i-1] == t[j-2] && s[i-2] == t[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		if slices.Min(row[first-1:last+1]) >= bound {
-			return bound
-		}
-		before, previous, row = previous, row, before
-	}
-	return min(previous[len(t)], bound)
+	return min(edlib.OSADamerauLevenshteinDistance(a, b), bound)
 }
 
 // mostTypos is how many typing errors a word may have for [Nearest] to recognise it.

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/dustin/go-humanize"
 )
 
 // ShellQuote quotes a text if a shell would not read it as one word.
@@ -35,20 +37,7 @@ func Cell(text string) string {
 }
 
 // Bytes formats a number of bytes with a binary unit, such as 1.5 KiB.
-func Bytes(n uint64) string {
-	const unit = 1024
-	if n < unit {
-		return fmt.Sprintf("%d B", n)
-	}
-	value, prefix := float64(n), ""
-	for _, p := range []string{"Ki", "Mi", "Gi", "Ti"} {
-		value, prefix = value/unit, p
-		if value < unit {
-			break
-		}
-	}
-	return fmt.Sprintf("%.1f %sB", value, prefix)
-}
+func Bytes(n uint64) string { return humanize.IBytes(n) }
 
 // Duration writes whole days as a definition may, such as 7d, and other durations as Go does.
 func Duration(d time.Duration) string {

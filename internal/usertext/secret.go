@@ -1,6 +1,7 @@
 package usertext
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -19,7 +20,7 @@ func SecretLine(in io.Reader) (string, error) {
 	if len(text) > maxSecret {
 		return "", fmt.Errorf("it has more than %d bytes", maxSecret)
 	}
-	if text, err = Decode(text); err != nil {
+	if text, err = io.ReadAll(NewReader(bytes.NewReader(text))); err != nil {
 		return "", err
 	}
 	return oneLine(string(text))
@@ -31,6 +32,8 @@ func oneLine(text string) (string, error) {
 	switch {
 	case text == "":
 		return "", errors.New("it is empty")
+	case strings.Contains(text, "\x00"):
+		return "", fmt.Errorf("it is %w", ErrNotText)
 	case strings.ContainsAny(text, "\r\n"):
 		return "", errors.New("it has several lines, and must have one")
 	}

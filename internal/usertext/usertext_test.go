@@ -30,17 +30,12 @@ func wideText(text string, little, mark bool) string {
 func TestReaderGivesUTF8(t *testing.T) {
 	const text = "one\r\nZürich 東京 🦊\n"
 	for name, saved := range map[string]string{
-		"plain":                text,
-		"mark":                 "\xef\xbb\xbf" + text,
-		"UTF-16 little":        wideText(text, true, true),
-		"UTF-16 big":           wideText(text, false, true),
-		"UTF-16 little, plain": wideText(text, true, false),
-		"UTF-16 big, plain":    wideText(text, false, false),
+		"plain":         text,
+		"mark":          "\xef\xbb\xbf" + text,
+		"UTF-16 little": wideText(text, true, true),
+		"UTF-16 big":    wideText(text, false, true),
 	} {
-		sources := []io.Reader{strings.NewReader(saved)}
-		if name != "UTF-16 little, plain" { // its first byte alone looks like a letter that is typed
-			sources = append(sources, iotest.OneByteReader(strings.NewReader(saved)))
-		}
+		sources := []io.Reader{strings.NewReader(saved), iotest.OneByteReader(strings.NewReader(saved))}
 		for _, in := range sources {
 			got, err := io.ReadAll(NewReader(in))
 			if err != nil || string(got) != text {
@@ -52,46 +47,30 @@ func TestReaderGivesUTF8(t *testing.T) {
 
 func TestReaderKeepsWhatIsNoText(t *testing.T) {
 	for _, text := range []string{"", "a", "\xef", "\xef\xbb", "\xff", "Z\xfcrich", "\x00", "a\x00", "BZhang,3\n", "PK", "PAR1 is full\n"} {
-		got, err := Decode([]byte(text))
+		got, err := io.ReadAll(NewReader(strings.NewReader(text)))
 		if err != nil || string(got) != text {
 			t.Errorf("%q: %q, %v", text, got, err)
 		}
 	}
 }
 
-func TestReaderDoesNotWaitForLetters(t *testing.T) {
-	for _, typed := range []string{"P", "B\n", "Obj", "hi\n", "%"} {
-		in, out := io.Pipe()
-		go func() { _, _ = out.Write([]byte(typed)) }()
-		buffer := make([]byte, 8)
-		n, err := NewReader(in).Read(buffer)
-		if err != nil || string(buffer[:n]) != typed {
-			t.Errorf("%q: %q, %v", typed, buffer[:n], err)
-		}
-		_ = out.Close()
-	}
-}
-
-func TestReaderNamesWhatIsNotText(t *testing.T) {
-	for magic, what := range map[string]string{
-		"PK\x03\x04\x14\x00":                 "workbook",
-		"\x1f\x8b\x08":                       "gzip",
-		"BZh91AY&SY":                         "bzip2",
-		"SQLite format 3\x00":                "SQLite",
-		"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1..": ".xls",
+func TestDecodeNamesTheLineThatIsNotText(t *testing.T) {
+	for saved, line := range map[string]string{
+		"city\r\nBern\r\nZ\xfcrich\r\n": "line 3",
+		"PK\x03\x04\x14\x00":            "line 1",
+		wideText("a\nb\n", true, false): "line 1",
 	} {
-		_, err := Decode([]byte(magic + "rest"))
-		var kind *KindError
-		if !errors.As(err, &kind) || !strings.Contains(err.Error(), what) {
-			t.Errorf("%q: %v, want an error about %s", magic, err, what)
+		_, err := Decode([]byte(saved))
+		if !errors.Is(err, ErrNotText) || err.Error() != line+" is not UTF-8 text; save the file as UTF-8" {
+			t.Errorf("%q: %v", saved, err)
 		}
 	}
 }
 
 func TestReaderPassesTheSourcesError(t *testing.T) {
 	broken := errors.New("broken")
-	got, err := io.ReadAll(NewReader(io.MultiReader(bytes.NewReader([]byte("ab")), iotest.ErrReader(broken))))
-	if string(got) != "ab" || !errors.Is(err, broken) {
+	got, err := io.ReadAll(NewReader(io.MultiReader(bytes.NewReader([]byte("abc")), iotest.ErrReader(broken))))
+	if string(got) != "abc" || !errors.Is(err, broken) {
 		t.Errorf("%q, %v", got, err)
 	}
 }
@@ -115,22 +94,6 @@ func TestShown(t *testing.T) {
 	}
 	if got, want := ShownLines("a\n\tb\x1b\r"), "a\n\tb"+`\x1b\r`; got != want {
 		t.Errorf("ShownLines: %q, want %q", got, want)
-	}
-}
-
-func TestNotUTF8(t *testing.T) {
-	for text, want := range map[string]string{
-		"Gr\xfc\xdfe aus Z\xfcrich, M\xfcnchen": "Windows-1252",
-		"\xcf\xf0\xe8\xe2\xe5\xf2":              "Windows-1251",
-		"Gr\xfc\xdfe":                           "Windows-1252",
-		"\x93so\x94 \x96 5 \x80":                "Windows-1252",
-		"\x93\xfa\x96\x7b\x8c\xea":              "Shift_JIS",
-		"\xb1\xb1\xbe\xa9\xc4\xe3\xba\xc3":      "GBK",
-		"\x83f\x81[\x83^":                       "Shift_JIS",
-	} {
-		if got := NotUTF8([]byte(text)); !strings.Contains(got, want) || !strings.Contains(got, "iconv") {
-			t.Errorf("%q: %s, want %s", text, got, want)
-		}
 	}
 }
 

@@ -59,6 +59,6 @@
 // ambiguous text, and says why; a [Dialect] then chooses the meaning.
 // [Reader.Warnings] has what it accepts with doubts.
 //
-// A line, or a record of CSV, must not be longer than [MaxRecord]. An [Error] has
+// A line, or a record of CSV, must not be longer than maxRecord. An [Error] has
 // the line, the column and the reason. Blank lines are skipped.
 package portable

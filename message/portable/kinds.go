@@ -9,6 +9,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 )
 
@@ -16,7 +17,7 @@ import (
 var kinds = map[string]func(string) (v message.Value, problem string){
 	"string": func(s string) (message.Value, string) {
 		if !utf8.ValidString(s) {
-			return message.Value{}, "it is not UTF-8; a column NAME:bytes has base64"
+			return message.Value{}, "a column NAME:bytes has base64"
 		}
 		return message.String(s), ""
 	},
@@ -128,21 +129,7 @@ func findKind(given string) (known, like string) {
 // misspelt reports whether one wrong, missing, additional or exchanged letter turns one
 // word of at least five letters into the other.
 func misspelt(a, b string) bool {
-	if len(a) > len(b) {
-		a, b = b, a
-	}
-	if len(a) < 5 || len(b)-len(a) > 1 {
-		return false
-	}
-	i := 0
-	for i < len(a) && a[i] == b[i] {
-		i++
-	}
-	a, b = a[i:], b[i:]
-	if len(a) < len(b) {
-		return a == b[1:]
-	}
-	return len(a) > 0 && (a[1:] == b[1:] || len(a) > 1 && a[0] == b[1] && a[1] == b[0] && a[2:] == b[2:])
+	return min(len(a), len(b)) >= 5 && usertext.EditDistance(a, b, 2) == 1
 }
 
 // plainNumber removes the spaces around a number, and replaces a typographic minus.

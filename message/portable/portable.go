@@ -10,9 +10,9 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// MaxRecord limits the bytes of a line or record. It has room for the largest
+// maxRecord limits the bytes of a line or record. It has room for the largest
 // message, even if each byte takes six (\u0000), and for its names.
-const MaxRecord = 6*message.HardMaxMessageSize + 128<<20
+const maxRecord = 6*message.HardMaxMessageSize + 128<<20
 
 // Format is a text format for messages.
 type Format string

@@ -50,7 +50,10 @@ func read(f Format, text []byte) (ms []*message.Message, err error) {
 	if err != nil {
 		return ms, err
 	}
-	if !bytes.Equal(raw, append(source.Mark(), want...)) {
+	if bytes.HasPrefix(text, byteOrderMark) {
+		want = append(bytes.Clone(byteOrderMark), want...)
+	}
+	if !bytes.Equal(raw, want) {
 		return ms, fmt.Errorf("raw is %q", raw)
 	}
 	return ms, nil

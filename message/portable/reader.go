@@ -16,8 +16,8 @@ import (
 
 // Reader reads messages from text. It is not safe for concurrent use.
 type Reader struct {
-	text      *usertext.Reader
-	in        *bufio.Reader // of text
+	saved     *bufio.Reader // the source, until the first record
+	in        *bufio.Reader // its text
 	format    Format
 	dialect   Dialect
 	exported  bool     // the columns are those of an export, so quotes and backslashes mean what a Writer means
@@ -37,7 +37,7 @@ type Reader struct {
 	line  int    // of its first byte
 	next  int    // of the byte that follows
 	ahead *ahead // a record that was read already
-	limit int    // MaxRecord, or less in tests
+	limit int    // maxRecord, or less in tests
 }
 
 // ahead is a record in raw that was read before its turn.
@@ -48,8 +48,8 @@ type ahead struct {
 
 // NewReader returns a reader of a format.
 func NewReader(in io.Reader, f Format) *Reader {
-	text := usertext.NewReader(in)
-	return &Reader{text: text, in: bufio.NewReaderSize(text, 64<<10), format: f, next: 1, limit: MaxRecord}
+	saved := bufio.NewReaderSize(in, 64<<10)
+	return &Reader{saved: saved, in: bufio.NewReaderSize(usertext.NewReader(saved), 64<<10), format: f, next: 1, limit: maxRecord}
 }
 
 // SetSeparator sets the character that separates the cells of CSV. Without it, the
@@ -164,7 +164,7 @@ func (r *Reader) wrong(at int, err error) *Error {
 		err = &located{syntax}
 	}
 	if record := r.raw[r.began:]; errors.Is(err, message.ErrUTF8) && !utf8.Valid(record) {
-		err = fmt.Errorf("%w; %s", err, usertext.NotUTF8(record))
+		err = fmt.Errorf("%w; save the file as UTF-8", err)
 	}
 	before := r.raw[r.began:min(r.began+at, len(r.raw))]
 	lines := bytes.Count(before, []byte{'\n'})
@@ -199,9 +199,11 @@ func (r *Reader) record() error {
 		r.began, r.line, r.ahead = a.began, a.line, nil
 		return a.err
 	}
-	if r.next == 1 {
-		_, _ = r.in.Peek(1) // the next read returns the same error
-		r.raw = append(r.raw, r.text.Mark()...)
+	if r.saved != nil { // the checksums of an import include the mark
+		if first, _ := r.saved.Peek(len(byteOrderMark)); bytes.Equal(first, byteOrderMark) { // the next read returns the error
+			r.raw = append(r.raw, byteOrderMark...)
+		}
+		r.saved = nil
 	}
 	at, quoted := len(r.raw), false
 	r.began, r.line = at, r.next
@@ -213,6 +215,9 @@ func (r *Reader) record() error {
 			return io.EOF
 		case err != nil && err != io.EOF:
 			return err
+		}
+		if r.next == 1 && bytes.IndexByte(r.raw[at:], 0) >= 0 { // later records may have any text
+			return &Error{Line: 1, Err: usertext.ErrNotText}
 		}
 		if bytes.HasPrefix(r.raw[at:], byteOrderMark) {
 			r.began = at + len(byteOrderMark)
@@ -239,9 +244,6 @@ func (r *Reader) record() error {
 func (r *Reader) readLine(at int) error {
 	for {
 		if _, err := r.in.Peek(1); err != nil {
-			if kind := new(usertext.KindError); errors.As(err, &kind) {
-				return &Error{Line: 1, Err: err}
-			}
 			return err
 		}
 		there, _ := r.in.Peek(r.in.Buffered())

@@ -6,9 +6,6 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
 
-// LevelClose adds [Abandon], and Apply.ClosedAt.
-const LevelClose Level = 5
-
 // Abandon makes sure that the realm no longer has this count of changes. So it refuses each [Apply] for which stores
 // were closed at that count, and these stores may open; see store/closure.go. Repeating it is harmless.
 type Abandon struct{ Changes uint64 }

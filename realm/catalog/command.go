@@ -41,8 +41,6 @@ type Apply struct {
 	File     string // name of the document, for messages
 	Expected uint64 // with Check: the revision that must be the newest
 	Check    bool
-	// Resize allows the document to change the services of existing clusters.
-	Resize bool
 	// Moves lets a store that the document lists in another cluster move there. Without it, the store is
 	// deleted and begins empty. It needs [LevelMove].
 	Moves bool
@@ -107,13 +105,7 @@ func (c Apply) EncodeRead(r *realm.Realm) []byte {
 		Document: c.Document, File: strings.ToValidUTF8(c.File, "?"), ExpectedRevision: c.Expected, Check: c.Check,
 		Definition: definitionPage(r), Moves: c.Moves, ClosedAt: c.ClosedAt,
 	}
-	if needsExtended(r) {
-		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}})
-	}
-	if c.Resize {
-		return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Resize{Resize: apply}})
-	}
-	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Apply{Apply: apply}})
+	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Extended{Extended: apply}})
 }
 
 // Encode returns the command for the log.

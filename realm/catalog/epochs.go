@@ -7,9 +7,6 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 )
 
-// LevelReserveEpochs adds the command [ReserveEpochs].
-const LevelReserveEpochs Level = 1
-
 // ReserveEpochs raises the base from which the stores of a cluster get the epochs of their ids when the
 // cluster is formed again. A server proposes it before a load takes a store to an epoch that the realm
 // would give later. Repeating it is harmless.

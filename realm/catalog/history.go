@@ -83,14 +83,6 @@ func (m *Machine) pack() {
 	m.revisions = list
 }
 
-// WholeBytes returns the bytes of the revisions that are not packed.
-func (v *View) WholeBytes() (n int) {
-	for i := range v.History {
-		n += len(v.History[i].page)
-	}
-	return n
-}
-
 // At returns a revision. 0 stands for the newest.
 func (v *View) At(revision uint64) (Revision, bool) {
 	if revision == 0 {

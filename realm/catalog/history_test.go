@@ -47,9 +47,6 @@ func TestPackedHistory(t *testing.T) {
 		return g.diskBytes()
 	}
 	whole, before := grow(40), g.View()
-	if got := before.WholeBytes(); got < whole*9/10 {
-		t.Fatalf("below the level, only %d of %d bytes are in whole pages", got, whole)
-	}
 	g.must(catalog.Raise{To: catalog.LevelPack}.Encode())
 	if few, many := g.diskBytes(), grow(320); few > whole/4 || many > 16*few { // 8 times as many
 		t.Errorf("40 revisions take %d bytes, and %d when they are packed; 320 take %d", whole, few, many)

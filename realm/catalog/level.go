@@ -14,20 +14,22 @@ import (
 // their old effect. A change of what commands do needs the next level, and a name below.
 type Level uint32
 
-// The levels, by what needs them. Release 0.2.0 and those before it know only level 0.
-// Release 0.3.0 has level 1, 0.4.0 has level 2, 0.5.0 has level 3, and 0.6.0 has level 4, so these levels are frozen.
-// From level 2 on, the stamps of entries may fall.
+// NewestLevel is the highest level that this version knows. The levels of releases are frozen, and data from before them has level 0.
+const NewestLevel Level = 5
+
+// Level 1, of release 0.3.0.
 const (
+	// LevelReserveEpochs adds the command [ReserveEpochs].
+	LevelReserveEpochs Level = 1
 	// LevelRemoveServer adds the command that forgets a server.
 	LevelRemoveServer Level = 1
-	// LevelConfine changes no command. It keeps release 0.2.0 from the data of a realm with confined
-	// endpoints, because that release would ignore their limits.
+	// LevelConfine changes no command. From it on, a realm may have confined endpoints.
 	LevelConfine Level = 1
 	// LevelPack keeps older revisions as their differences from later ones.
 	LevelPack Level = 1
 	// LevelSubjects accepts the key subjects.
 	LevelSubjects Level = 1
-	// LevelOperators accepts matchers with lists and operators. Release 0.2.0 finds such a definition invalid.
+	// LevelOperators accepts matchers with lists and operators.
 	LevelOperators Level = 1
 	// LevelLinks accepts links, and so [PauseLink].
 	LevelLinks Level = 1
@@ -35,6 +37,12 @@ const (
 	LevelServices Level = 1
 	// LevelSites accepts the key sites, and so [SwitchSite] and [Release]. It also adds [RaiseTokens].
 	LevelSites Level = 1
+	// LevelMove adds [Apply.Moves] and the command [EndMove].
+	LevelMove Level = 1
+)
+
+// Level 2, of release 0.4.0. From it on, the stamps of entries may fall.
+const (
 	// LevelLossless records FormAgain.Lossless.
 	LevelLossless Level = 2
 	// LevelUnwanted accepts the key unwanted of a store.
@@ -47,6 +55,10 @@ const (
 	LevelAMQP Level = 2
 	// LevelBackup accepts the permission backup.
 	LevelBackup Level = 2
+)
+
+// Level 3, of release 0.5.0.
+const (
 	// LevelManyPriorities accepts more than 32 priorities.
 	LevelManyPriorities Level = 3
 	// LevelQuorumDefaults accepts the key quorum_defaults of a virtual host.
@@ -57,18 +69,27 @@ const (
 	LevelDigests Level = 3
 	// LevelSetUp adds [SetUp] and [EndSetUp].
 	LevelSetUp Level = 3
+)
+
+// Level 4, of release 0.6.0.
+const (
 	// LevelIndependentMaps accepts the key maps of a store.
 	LevelIndependentMaps Level = 4
 	// LevelCompression accepts the key compression of a store or a virtual host.
 	LevelCompression Level = 4
 	// LevelPatterns accepts grants with patterns, the key tags, and the description of a virtual host.
 	LevelPatterns Level = 4
+)
+
+// Level 5.
+const (
+	// LevelClose adds [Abandon], and Apply.ClosedAt.
+	LevelClose Level = 5
 	// LevelSafe accepts the key discard of a retention, and a link that refuses. From it on, servers write safe defaults
 	// into new definitions, and failed messages go to the built-in stores.
 	LevelSafe Level = 5
-
-	// NewestLevel is the highest level that this version knows.
-	NewestLevel Level = 5
+	// LevelPasswords adds PutUser.KeepOld. From it on, a definition that removes a user also removes its passwords.
+	LevelPasswords Level = 5
 )
 
 // keyLevels has those of realm.LaterKeys that a definition may use only from a level on, each with words for errors.
@@ -132,7 +153,7 @@ type Raise struct {
 // Encode returns the command for the log.
 func (c Raise) Encode() []byte {
 	raise := &statepb.CatalogRaise{Level: uint32(c.To)}
-	if c.To >= LevelSecret && c.Secret != [32]byte{} { // release 0.3.0 would stop at the field
+	if c.Secret != [32]byte{} {
 		raise.Secret = c.Secret[:]
 	}
 	return encode(&statepb.CatalogCommand{Command: &statepb.CatalogCommand_Raise{Raise: raise}})

@@ -34,9 +34,6 @@ func TestRealmKeepsItsFirstSecret(t *testing.T) {
 	g := newGroup(t)
 	g.found()
 	first, second := [32]byte{1}, [32]byte{2}
-	if !bytes.Equal(catalog.Raise{To: 1, Secret: first}.Encode(), catalog.Raise{To: 1}.Encode()) {
-		t.Error("the command for level 1 has a field that release 0.3.0 does not know")
-	}
 	g.at(1, catalog.Raise{To: catalog.LevelSecret, Secret: first}.Encode())
 	g.at(2, catalog.Raise{To: catalog.NewestLevel, Secret: second}.Encode())
 	g.at(3, catalog.SetAccess{ReadOnly: true}.Encode()) // it writes the page that has the secret

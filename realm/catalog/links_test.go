@@ -1,7 +1,6 @@
 package catalog_test
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
 	"strings"
@@ -26,7 +25,7 @@ func raisedGroup(t *testing.T) *group {
 	return g
 }
 
-// Release 0.2.0 stops at these definitions, or finds them invalid. Its servers must not read their views either.
+// Logs have such commands from below level 1, and a replay must refuse them again.
 func TestLaterKeysNeedTheLevel(t *testing.T) {
 	for what, document := range map[string]string{
 		"a link":                   withLinks("{name: x, from: a, to: c}"),
@@ -43,12 +42,6 @@ func TestLaterKeysNeedTheLevel(t *testing.T) {
 		}
 		g.must(catalog.Raise{To: 1}.Encode())
 		g.must(apply(t, document, 0, false))
-		if encoded := g.reload().View().Encode(); !bytes.HasPrefix(encoded, []byte("PRV2")) {
-			t.Errorf("%s: the view begins with %.4s", what, encoded)
-		}
-		if r := g.resize(demo); r.Code != catalog.OK || !bytes.HasPrefix(g.View().Encode(), []byte("PRV1")) {
-			t.Errorf("without %s, release 0.2.0 still cannot read the view", what)
-		}
 	}
 }
 

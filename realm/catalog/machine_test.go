@@ -80,6 +80,21 @@ func (g *group) define(document string) catalog.Result {
 	return g.do(apply(g.t, document, 0, false))
 }
 
+// firstForm turns a command that applies a definition into the form that release 0.1.0 has logged.
+func firstForm(t testing.TB, b []byte) []byte {
+	t.Helper()
+	command := &statepb.CatalogCommand{}
+	if err := proto.Unmarshal(b, command); err != nil {
+		t.Fatal(err)
+	}
+	command.Command = &statepb.CatalogCommand_Apply{Apply: command.GetExtended()}
+	b, err := proto.Marshal(command)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return b
+}
+
 func apply(t testing.TB, document string, expected uint64, check bool) []byte {
 	t.Helper()
 	b, err := catalog.Apply{Document: []byte(document), File: "realm.yaml", Expected: expected, Check: check}.Encode()

@@ -14,8 +14,7 @@ clusters:
     services: [{name: a, server: s1, weight: 3, description: x}, {name: b, server: s2%s}, {name: c, server: s3}]
 `
 
-// Servers of earlier versions stop at a definition with prefer. One without it must be to the
-// byte what they write.
+// A definition without prefer is to the byte what old logs have.
 func TestPrefer(t *testing.T) {
 	for key, want := range map[string]string{
 		"":               "44f07edd22c18e7c7141cf0330ca1a26557f089906469912574c958baccc1cb6", // as release 0.1.0 writes it
@@ -25,7 +24,7 @@ func TestPrefer(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := fmt.Sprintf("%x", sha256.Sum256(b)); want != "" && got != want {
+		if got := fmt.Sprintf("%x", sha256.Sum256(firstForm(t, b))); want != "" && got != want {
 			t.Errorf("the command has the sum %s, want %s", got, want)
 		}
 		m := catalog.New()

@@ -22,7 +22,7 @@ func TestRemoveServer(t *testing.T) {
 	}
 	place := func(server string) {
 		t.Helper()
-		apply, err := catalog.Apply{Resize: true, Document: []byte("realm: demo\nclusters: [{name: main, services: [{name: m1, server: " + server + "}], stores: [{name: a}]}]\n")}.Encode()
+		apply, err := catalog.Apply{Document: []byte("realm: demo\nclusters: [{name: main, services: [{name: m1, server: " + server + "}], stores: [{name: a}]}]\n")}.Encode()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -12,7 +12,7 @@ import (
 // resize applies a document that may change services.
 func (g *group) resize(document string) catalog.Result {
 	g.t.Helper()
-	command, err := catalog.Apply{Document: []byte(document), File: "f", Resize: true}.Encode()
+	command, err := catalog.Apply{Document: []byte(document), File: "f"}.Encode()
 	if err != nil {
 		g.t.Fatal(err)
 	}
@@ -44,7 +44,7 @@ func TestResize(t *testing.T) {
 	for replica := uint64(1); replica <= 3; replica++ { // else the group has not begun
 		g.must(catalog.Claim{Cluster: id, Replica: replica, Server: replica, Tag: 7}.Encode())
 	}
-	if r := g.define(moved); r.Code != catalog.Invalid {
+	if r := g.do(firstForm(t, apply(t, moved, 0, false))); r.Code != catalog.Invalid {
 		t.Errorf("the command of earlier versions moves a service: %v", r)
 	}
 	if r := g.resize(moved); r.Code != catalog.OK {
@@ -92,7 +92,7 @@ func TestDurabilityChanges(t *testing.T) {
 	with := func(durability string) string {
 		return strings.Replace(demo, "  - name: main\n", "  - name: main\n    durability: "+durability+"\n", 1)
 	}
-	if r := g.define(with("async")); r.Code != catalog.Invalid {
+	if r := g.do(firstForm(t, apply(t, with("async"), 0, false))); r.Code != catalog.Invalid {
 		t.Errorf("the command of earlier versions changes the durability: %v", r)
 	}
 	check := func(what string, c *catalog.ClusterView, weaker, mode realm.Durability, ids []uint64, leaving ...realm.Durability) {

@@ -38,6 +38,7 @@ func TestWithoutRules(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	b = firstForm(t, b)
 	const command, state = "fd22e869dabfdbf94971411979af67f06c529c151d08209099351340959d72d4", uint64(0xd697088f743e3f23)
 	if got := fmt.Sprintf("%x", sha256.Sum256(b)); got != command {
 		t.Errorf("the command has the sum %s, want %s", got, command)

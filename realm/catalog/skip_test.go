@@ -56,7 +56,7 @@ func TestSucceedTwice(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		apply, err := catalog.Apply{Resize: true, Document: []byte("realm: demo\nclusters: [{name: main, services: [{name: x, server: s1}]}, {name: other, services: [{name: o1, server: s1}]}]\n")}.Encode()
+		apply, err := catalog.Apply{Document: []byte("realm: demo\nclusters: [{name: main, services: [{name: x, server: s1}]}, {name: other, services: [{name: o1, server: s1}]}]\n")}.Encode()
 		if err := errors.Join(err, m.Loaded(1)); err != nil {
 			t.Fatal(err)
 		}

@@ -10,9 +10,6 @@ import (
 // A store moves when it gets another storage class or another cluster: see realm.StoreMoves. In its new
 // place it has new ids, and its page says where its data is.
 
-// LevelMove adds [Apply.Moves] and the command [EndMove].
-const LevelMove Level = 1
-
 // EndMove says that the cluster which a store has left has deleted its copy. Repeating it is harmless.
 type EndMove struct{ Store uint64 } // its id in the new cluster
 

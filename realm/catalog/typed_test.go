@@ -22,11 +22,11 @@ func TestApplyStoresWhatEveryVersionReads(t *testing.T) {
 	if err := proto.Unmarshal(b, command); err != nil {
 		t.Fatal(err)
 	}
-	stored, err := realm.Parse("stored", command.GetApply().GetDocument())
+	stored, err := realm.Parse("stored", command.GetExtended().GetDocument())
 	if err != nil {
 		t.Fatal(err)
 	}
 	if c := stored.Clusters[0]; c.Backup.Keep != 24 || c.Backup.Every.Hours() != 24 || c.Services[0].Description != "a\tb" {
-		t.Errorf("stored as %s", command.GetApply().GetDocument())
+		t.Errorf("stored as %s", command.GetExtended().GetDocument())
 	}
 }

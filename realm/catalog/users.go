@@ -23,9 +23,6 @@ type PutUser struct {
 	KeepOld int64
 }
 
-// LevelPasswords adds PutUser.KeepOld. From it on, a definition that removes a user also removes its passwords.
-const LevelPasswords Level = 5
-
 // OldPassword is the password that a user had before a PutUser with KeepOld.
 type OldPassword struct {
 	Hash  string

@@ -58,7 +58,6 @@ type View struct {
 	Position Position
 
 	pages     []page // the pages that Encode writes
-	later     bool   // see laterMagic
 	tokenBase uint64 // see RaiseTokens
 	left      uint64 // see NextPromotion
 	pairs     map[realm.Pair]*PairView
@@ -448,7 +447,6 @@ func (m *Machine) View() *View {
 	v.addBuiltinLetters()
 	v.addMoves(m.clusters)
 	v.addLinks(m.links, defined)
-	v.later = defined.later || v.TokenFloor() > 0
 	m.view = v
 	return v
 }
@@ -460,7 +458,6 @@ type names struct {
 	endpoints map[string]*realm.Endpoint
 	stores    map[string]placedStore
 	links     map[string]bool
-	later     bool // the definition has keys that release 0.2.0 does not know
 }
 
 // placedStore is a store with its cluster.
@@ -488,8 +485,6 @@ func newNames(r *realm.Realm) names {
 	for i := range r.Links {
 		n.links[r.Links[i].Name] = true
 	}
-	level, _ := LevelOf(r)
-	n.later = level > 0 || r.Confines()
 	return n
 }
 

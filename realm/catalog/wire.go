@@ -21,10 +21,10 @@ var ErrView = errors.New("catalog: not a view, or a damaged one; fetch it from a
 
 // An encoded view is viewMagic, the CRC32C of the rest in little endian order,
 // and a statepb.CatalogView.
-//
-// Release 0.2.0 would ignore the keys that it does not know. For example, it would let the clients of a confined
-// endpoint reach every durable. So a view with such keys begins with laterMagic, and that release cannot read it.
-const viewMagic, laterMagic = "PRV1", "PRV2"
+const viewMagic = "PRV2"
+
+// firstMagic begins the views that releases up to 0.6 have stored, unless these had keys that need a level. The rest is the same.
+const firstMagic = "PRV1"
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
@@ -55,11 +55,7 @@ func (v *View) Encode() []byte {
 	}
 	body := encode(&message)
 	out := make([]byte, 0, len(viewMagic)+4+len(body))
-	if v.later {
-		out = append(out, laterMagic...)
-	} else {
-		out = append(out, viewMagic...)
-	}
+	out = append(out, viewMagic...)
 	out = binary.LittleEndian.AppendUint32(out, crc32.Checksum(body, castagnoli))
 	return append(out, body...)
 }
@@ -72,7 +68,7 @@ func (v *View) Sum() []byte {
 
 // DecodeView reads what Encode wrote. b is not kept. Errors wrap ErrView.
 func DecodeView(b []byte) (*View, error) {
-	if len(b) < len(viewMagic)+4 || string(b[:len(viewMagic)]) != viewMagic && string(b[:len(viewMagic)]) != laterMagic {
+	if len(b) < len(viewMagic)+4 || string(b[:len(viewMagic)]) != viewMagic && string(b[:len(viewMagic)]) != firstMagic {
 		return nil, ErrView
 	}
 	body := b[len(viewMagic)+4:]

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -73,7 +74,7 @@ func (f IssuerFiles) roots() (*x509.CertPool, error) {
 	}
 	text, err := readFile(f.CA)
 	if err == nil {
-		text, err = usertext.Decode(text)
+		text, err = io.ReadAll(usertext.NewReader(bytes.NewReader(text))) // certs.Parse recognizes DER
 	}
 	if err != nil {
 		return nil, err

@@ -234,7 +234,7 @@ func (a *Authenticator) recall(credentials sum, c connection) (Principal, bool) 
 		return Principal{}, false
 	}
 	if !a.options.Now().Before(p.until) {
-		a.proven.remove(credentials)
+		a.proven.Remove(credentials)
 		return Principal{}, false
 	}
 	who := p.who

@@ -83,7 +83,7 @@ func (a *Authenticator) hasShown(link sum, at *attempt) (proof sum, ok bool) {
 	switch s, now := a.shown.get(link), a.options.Now(); {
 	case s == nil:
 	case !now.Before(s.until) || s.others >= otherPasswords:
-		a.shown.remove(link)
+		a.shown.Remove(link)
 	case s.credentials == at.credentials:
 		s.until = now.Add(passwordValid)
 		return s.proof, true

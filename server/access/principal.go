@@ -64,7 +64,7 @@ func KeeperOf(virtualHost, address string) Principal {
 }
 
 // SchedulerAt returns the identity under which the server at an address backs up the realm. The method gives it
-// its rights. An earlier release takes it for a user of that name.
+// its rights.
 func SchedulerAt(address string) Principal {
 	return Principal{Subject: realm.Subject{Name: "scheduled backup"}, Method: Scheduler, Address: address, Private: true}
 }

@@ -1,51 +1,27 @@
 package access
 
-import "container/list"
+import "github.com/hashicorp/golang-lru/v2/simplelru"
 
 // recent is a map that forgets the entry that was not used for the longest time when it is full.
-type recent[K comparable, V any] struct {
-	most    int
-	entries map[K]*list.Element
-	order   *list.List // of *used; the last one was used last
-}
-
-type used[K comparable, V any] struct {
-	key   K
-	value V
-}
+type recent[K comparable, V any] struct{ *simplelru.LRU[K, *V] }
 
 func newRecent[K comparable, V any](most int) *recent[K, V] {
-	return &recent[K, V]{most, map[K]*list.Element{}, list.New()}
+	entries, _ := simplelru.NewLRU[K, *V](most, nil) // it fails only for a size below 1
+	return &recent[K, V]{entries}
 }
 
 // get returns the entry of a key, or nil.
 func (r *recent[K, V]) get(key K) *V {
-	e := r.entries[key]
-	if e == nil {
-		return nil
-	}
-	r.order.MoveToBack(e)
-	return &e.Value.(*used[K, V]).value
+	v, _ := r.Get(key)
+	return v
 }
 
 // put returns the entry of a key, which is new if there was none.
 func (r *recent[K, V]) put(key K) *V {
-	if v := r.get(key); v != nil {
-		return v
+	v := r.get(key)
+	if v == nil {
+		v = new(V)
+		r.Add(key, v)
 	}
-	if len(r.entries) >= r.most {
-		oldest := r.order.Front()
-		delete(r.entries, oldest.Value.(*used[K, V]).key)
-		r.order.Remove(oldest)
-	}
-	u := &used[K, V]{key: key}
-	r.entries[key] = r.order.PushBack(u)
-	return &u.value
-}
-
-func (r *recent[K, V]) remove(key K) {
-	if e := r.entries[key]; e != nil {
-		delete(r.entries, key)
-		r.order.Remove(e)
-	}
+	return v
 }

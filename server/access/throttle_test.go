@@ -83,11 +83,11 @@ func TestTablesAreBounded(t *testing.T) {
 		*r.put(i) = i
 		r.get(7) // stays, because it is used
 	}
-	if len(r.entries) != 3 || r.order.Len() != 3 || r.get(7) == nil || r.get(9) == nil || r.get(6) != nil {
-		t.Errorf("%v", r.entries)
+	if r.Len() != 3 || r.get(7) == nil || r.get(9) == nil || r.get(6) != nil {
+		t.Errorf("%v", r.Keys())
 	}
-	r.remove(7)
-	if r.get(7) != nil || r.order.Len() != 2 {
+	r.Remove(7)
+	if r.get(7) != nil || r.Len() != 2 {
 		t.Error("a removed entry is still there")
 	}
 }

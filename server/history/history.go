@@ -113,7 +113,7 @@ func (h *History) Run(ctx context.Context) {
 	}
 }
 
-// gather returns the reports of the servers with services, by name. A server of an earlier version has none.
+// gather returns the reports of the servers with services, by name.
 func (h *History) gather(ctx context.Context, v *catalog.View) map[string]*report {
 	ctx, cancel := context.WithTimeout(ctx, askTime)
 	defer cancel()
@@ -144,7 +144,7 @@ func (h *History) copyEarlier(ctx context.Context, copied map[uint64]bool) {
 				before = all[0].Time
 			}
 			earlier, err := samplesCall.Ask(ctx, h.Peers, p.Server, before)
-			if err != nil && !peers.IsRefusal(err) {
+			if err != nil {
 				break
 			}
 			h.set(earlier, all)

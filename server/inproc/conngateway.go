@@ -7,6 +7,7 @@ import (
 	"net"
 	"strings"
 
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/internal/base/listeners"
@@ -36,6 +37,9 @@ func (h *Host) VirtualHosts() (list []VirtualHost, changed <-chan struct{}) {
 	if v == nil || v.Realm == nil {
 		return nil, changed
 	}
+	if v.Level < cluster.MinimumLevel { // an older gateway could not read what this one writes
+		return nil, changed
+	}
 	for _, defined := range v.Realm.VirtualHosts {
 		messages, topology, letters := defined.Stores()
 		list = append(list, VirtualHost{defined.Name, messages, topology, letters})
@@ -48,19 +52,11 @@ func (h *Host) QuorumDefaults(name string) realm.QuorumDefaults {
 	if v := h.realm.View(); v != nil && v.Realm != nil {
 		for _, defined := range v.Realm.VirtualHosts {
 			if defined.Name == name {
-				return defined.QuorumDefaults.At(uint32(v.Level))
+				return defined.QuorumDefaults
 			}
 		}
 	}
 	return realm.QuorumNone
-}
-
-// Level returns the level of the realm, as far as this server knows it.
-func (h *Host) Level() uint32 {
-	if v := h.realm.View(); v != nil {
-		return uint32(v.Level)
-	}
-	return 0
 }
 
 // Keeper returns the gateway's own identity for a virtual host. Every server lets it use and manage the three stores, and join

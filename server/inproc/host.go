@@ -99,8 +99,16 @@ func (h *Host) Meter() *meter.Meter { return h.meter }
 // Metered returns the request whose answer w writes. An HTTP listener has begun it, and closes it.
 func Metered(w http.ResponseWriter) *meter.Request { return ops.Metered(w) }
 
-// Forming returns an error while the server does not know its realm, and so does not know who may do what.
-func (h *Host) Forming() error { return h.guard.Closed(false) }
+// Forming returns an error while the server does not know its realm, and so does not know who may do what, or until that realm has risen.
+func (h *Host) Forming() error {
+	if err := h.guard.Closed(false); err != nil {
+		return err
+	}
+	if why := h.realm.BelowMinimum(h.realm.View()); why != "" {
+		return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s", why)
+	}
+	return nil
+}
 
 // AwaitsData returns the refusal for programs while the realm waits for its data, or nil.
 func (h *Host) AwaitsData() error { return h.guard.AwaitsData() }

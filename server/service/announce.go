@@ -21,7 +21,7 @@ type announcement struct {
 // mayIdle reports whether the last subscriber has left a durable whose record does not say so.
 func (s *Service) mayIdle(t *durableDispatch) bool {
 	a := t.announcement
-	if !a.left || a.pending || t.d.InUse() || t.holding.absent != nil || !s.has(store.LevelIdle) || s.Machine.Suspended() {
+	if !a.left || a.pending || t.d.InUse() || t.holding.absent != nil || s.Level() < store.LevelIdle || s.Machine.Suspended() {
 		return false
 	}
 	d, ok := s.Machine.Durable(t.id)

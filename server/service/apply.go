@@ -43,7 +43,6 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	}
 	if len(e.Commands) > 0 {
 		s.applied(out[from:])
-		s.review(e, out[from:])
 		s.tellThin(e)
 	}
 	if events.Replaced {

@@ -53,7 +53,7 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if t.owners.on && sub.Group != "" {
 		t.d.Enrol(sub.ID, sub.Group)
 	}
-	if sub.Holder != 0 { // earlier clients keep their whole batches
+	if sub.Holder != 0 { // a subscriber without a holder id keeps its whole batches
 		t.d.Deal(sub.ID)
 	}
 	sub.left, sub.room = int64(credit.Messages), sub.Room

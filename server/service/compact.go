@@ -12,9 +12,6 @@ import (
 const (
 	// pinnedSlack is how many more bytes than it needs a cluster may pin before its leader compacts.
 	pinnedSlack = 4 << 20
-	// raiseSlack is pinnedSlack below store.LevelCompact. Raising the level closes the way back to an
-	// earlier release, so a little waste is not worth it.
-	raiseSlack = 64 << 20
 	// A sweep takes only entries that are older than sweepDelay, in nanoseconds. So it leaves alone the
 	// batches that subscribers are working through. The delay doubles after each sweep that moved
 	// nothing, up to sweepDelayMost.
@@ -35,11 +32,7 @@ type compacting struct {
 // wasteful reports whether this service leads, and should compact.
 func (s *Service) wasteful() bool {
 	pinned, needed := s.Machine.Pinned()
-	slack := uint64(pinnedSlack)
-	if s.Level() < store.LevelCompact {
-		slack = raiseSlack
-	}
-	return pinned > needed+slack && s.led && !s.Machine.Suspended()
+	return pinned > needed+pinnedSlack && s.led && !s.Machine.Suspended()
 }
 
 // notePinned asks for compaction if it is due.
@@ -71,12 +64,6 @@ func (s *Service) NextSparse(short bool, now cluster.Now) (list []store.Sparse, 
 		c.sweep.Gain = shortGain
 	}
 	list, more := s.Machine.Sparse(&c.sweep)
-	if len(list) > 0 && s.Level() < store.LevelCompact {
-		if s.reach(store.LevelCompact, "compaction") {
-			c.delay = 0
-		}
-		list, more = nil, false // the next sweep finds the level in force
-	}
 	if !more {
 		c.due = 0
 	}

@@ -65,30 +65,6 @@ func (r *compactRig) sweep() (moved int) {
 	return 0
 }
 
-func TestCompactionRaisesTheLevelOnlyForMuchWaste(t *testing.T) {
-	r, known := newCompactRig(t), false
-	r.s.MayRaise = func(store.Level) bool { return known }
-	if r.pin(60); r.asked > 0 {
-		t.Fatal("60 MB are a reason to raise the level")
-	}
-	r.pin(15)
-	var waits []int64
-	for range 6 {
-		moved, wait, ok := r.step()
-		if waits = append(waits, wait/1e9); moved > 0 || !ok {
-			t.Fatalf("%d batches move at level 0; there is more to do: %v", moved, ok)
-		}
-		r.pass(wait)
-	}
-	if what, _ := r.s.LevelWanted(); what != "compaction" || r.asked != 1 || !slices.Equal(waits, []int64{1, 0, 2, 0, 4, 0}) {
-		t.Errorf("%q wants the level; the service has asked %d times, and waited %v s", what, r.asked, waits)
-	}
-	known = true
-	if moved := r.sweep(); moved != 75 || r.s.Level() != store.LevelCompact {
-		t.Errorf("%d batches have moved, at level %d", moved, r.s.Level())
-	}
-}
-
 func TestCompactionWaitsForLastingWaste(t *testing.T) {
 	r := newCompactRig(t)
 	r.run(store.AppendRaise(nil, store.LevelCompact))

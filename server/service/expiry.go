@@ -16,7 +16,7 @@ const (
 	// advanceAtLeast is how often there is one while something waits for its time. A server that starts does
 	// not know how much time has passed with a leader since the last entry, so that time is lost.
 	advanceAtLeast = 30e9
-	// From store.LevelSteady on, the leader logs the time after 1/advanceShare of a wait, but at most every advanceOften.
+	// The leader logs the time after 1/advanceShare of a wait, but at most every advanceOften.
 	advanceShare = 64
 	advanceOften = 1e9
 )
@@ -42,9 +42,7 @@ func (s *Service) look(now cluster.Now) {
 	}
 	a.due = 0
 	if wait, ok := s.Machine.Due(); ok && !a.sent {
-		if s.Machine.Level() >= store.LevelSteady {
-			wait = min(wait, max(wait/advanceShare, advanceOften))
-		}
+		wait = min(wait, max(wait/advanceShare, advanceOften))
 		gap := int64(advanceGap)
 		if s.Machine.Behind() {
 			gap = advanceGapBehind

@@ -21,12 +21,8 @@ import (
 // Both last until the subscriber returns, and at most for the cluster's client_timeout. A standard
 // durable lists no holders, because its attachment is replicated already.
 
-const (
-	// defaultPatience is the default of client_timeout, in nanoseconds.
-	defaultPatience = 5e9
-	// listEvery is how often a leader asks whether it can list holders by now, in nanoseconds.
-	listEvery = 100e6
-)
+// defaultPatience is the default of client_timeout, in nanoseconds.
+const defaultPatience = 5e9
 
 // Held names messages that a returning subscriber has.
 type Held = dispatch.Held
@@ -257,10 +253,6 @@ func (s *Service) list(t *durableDispatch, sub *Subscription) bool {
 	if !t.mustList(sub) {
 		return false
 	}
-	if !s.reach(store.LevelHolders, "keeping messages for subscribers when the leader changes") {
-		s.unlisted = true
-		return false
-	}
 	s.enqueue(store.AppendHolder(nil, t.id, sub.Holder, true), issued{then: func(store.Result) {
 		if sub.listed = true; s.subs[sub.ID] == sub {
 			t.d.Pause(sub.ID, false)
@@ -270,22 +262,10 @@ func (s *Service) list(t *durableDispatch, sub *Subscription) bool {
 	return true
 }
 
-// listAll lists the subscribers that attached while a server of the cluster did not know holders.
-func (s *Service) listAll(now cluster.Now) {
-	if !s.unlisted || now.Mono < s.listAgain {
-		return
-	}
-	s.unlisted, s.listAgain = false, now.Mono+listEvery
-	for _, id := range sorted(s.subs) {
-		if sub := s.subs[id]; !s.list(s.durables[sub.Durable], sub) && s.unlisted {
-			return
-		}
-	}
-}
-
 // unlist replicates that a holder holds nothing any more.
 func (s *Service) unlist(t *durableDispatch, holder uint64) {
-	if s.arrived(t, holder); holder == 0 || t.standard || !s.has(store.LevelHolders) {
+	s.arrived(t, holder)
+	if holder == 0 || t.standard {
 		return
 	}
 	s.enqueue(store.AppendHolder(nil, t.id, holder, false), issued{then: func(store.Result) {
@@ -305,19 +285,16 @@ func (s *Service) unlist(t *durableDispatch, holder uint64) {
 }
 
 // suspect takes the messages of a lost subscriber back without a failure, unless it is known which one has
-// failed. Subscribers without a holder id, and clusters without the level, count all as failed.
+// failed. Subscribers without a holder id count all as failed.
 func (s *Service) suspect(t *durableDispatch, sub *Subscription, crashed bool) {
-	if sub.Holder != 0 && t.d.Unacked(sub.ID) > 0 && !t.d.Guilty(sub.ID, crashed) && s.reach(store.LevelHolders, onlyFailures) {
+	if sub.Holder != 0 && t.d.Unacked(sub.ID) > 0 && !t.d.Guilty(sub.ID, crashed) {
 		s.mark(t, t.d.Suspect(sub.ID))
 	}
 }
 
-// onlyFailures is what needs the command Mark.
-const onlyFailures = "counting only real failures of deliveries"
-
 // mark replicates that the messages up to an id may have been delivered once more. 0 stands for none.
 func (s *Service) mark(t *durableDispatch, id message.ID) {
-	if id == 0 || !s.reach(store.LevelHolders, onlyFailures) {
+	if id == 0 {
 		return
 	}
 	h := &t.holding

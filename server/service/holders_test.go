@@ -13,10 +13,10 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// holdersRig is a rig whose servers all know holders.
+// holdersRig is a rig with the level of holders.
 func holdersRig(t *testing.T) *rig {
 	r := newRig(t)
-	r.s.MayRaise = func(store.Level) bool { return true }
+	r.run(store.AppendRaise(nil, store.LevelHolders))
 	return r
 }
 
@@ -148,19 +148,6 @@ func TestHolderOfAGroupIsListedWithItsFirstMessage(t *testing.T) {
 	r.commit()
 	r.wantHolders(2)
 	s.wantIDs(t, 1)
-}
-
-func TestHoldersAreListedWhenTheLastServerIsUpgraded(t *testing.T) {
-	r, upgraded := newRig(t), false
-	r.s.MayRaise = func(store.Level) bool { return upgraded }
-	r.publish(1)
-	r.holder(delays, 1, 1).wantIDs(t, 1)
-	if what, _ := r.s.LevelWanted(); what == "" || r.s.Level() != 0 {
-		t.Errorf("level %d, and %q wants it", r.s.Level(), what)
-	}
-	upgraded = true
-	r.pass(listEvery)
-	r.wantHolders(1)
 }
 
 func TestClaimOfAnEndedDelivery(t *testing.T) {

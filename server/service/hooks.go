@@ -34,14 +34,6 @@ type Hooks struct {
 
 	// Patience returns the cluster's client_timeout in nanoseconds.
 	Patience func() int64
-	// MayHold reports whether the servers of all replicas know the command Hold.
-	MayHold func() bool
-
-	// MayRaise reports whether the servers of all replicas know a level. It is nil by default: the service
-	// then never raises the level by itself.
-	MayRaise func(store.Level) bool
-	// OnRaised, if set, runs when the service has raised the level, because something needed it.
-	OnRaised func(level store.Level, what string)
 
 	// Hasty plants a bug for a simulation; see [dispatch.Rules].
 	Hasty bool
@@ -62,5 +54,4 @@ var defaultHooks = Hooks{
 	OnFailed:   func() {},
 	OnPinned:   func() {},
 	Patience:   func() int64 { return defaultPatience },
-	MayHold:    func() bool { return true },
 }

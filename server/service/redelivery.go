@@ -5,7 +5,6 @@ import (
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/message"
-	"github.com/perdure/perdure/store"
 )
 
 // minHold is the least delay after a nack that is replicated for a subscriber without a holder id, in
@@ -75,7 +74,7 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 		return v == dispatch.OK
 	case n.How == Extended:
 		return t.d.Extend(sub, n.First, n.Last, s.clock(now), s.clock(now)+n.Delay) == dispatch.OK
-	case t.rules.Backoff || s.mayHold(from, n.Delay):
+	case t.rules.Backoff || mayHold(from, n.Delay):
 		notBefore = dispatch.Hold
 	case n.Delay > 0:
 		notBefore = s.clock(now) + n.Delay
@@ -93,14 +92,12 @@ func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now c
 	return v == dispatch.OK
 }
 
-// mayHold reports whether a delay is replicated, so that the next leader keeps it. For clients
-// of earlier releases, a state that release 0.1.0 can still open stays so.
+// mayHold reports whether a delay is replicated, so that the next leader keeps it.
 //
 // The nack of a listed holder is replicated before the redelivery even without a delay. Otherwise two
 // subscribers could name the message to the next leader, which would not know whose delivery has ended.
-func (s *Service) mayHold(sub *Subscription, delay int64) bool {
-	wanted := sub.listed || sub.Holder != 0 && delay > 0 || delay >= minHold && s.Machine.Extended()
-	return wanted && (store.IsLease(sub.ID) || s.MayHold())
+func mayHold(sub *Subscription, delay int64) bool {
+	return sub.listed || sub.Holder != 0 && delay > 0 || delay >= minHold
 }
 
 // overdue proposes the end of the deliveries that subscribers and leases did not settle in time.

@@ -111,32 +111,6 @@ func TestReleasedMessagesReturnAtOnce(t *testing.T) {
 	}
 }
 
-// Without the rules of a definition, and while some server may not know the command Hold, a delay
-// leaves the state as earlier versions have it.
-func TestDelaysOfEarlierVersions(t *testing.T) {
-	r := newRig(t)
-	a := r.subscribe(delays, 1, 10)
-	r.publish(1)
-	r.s.Settle(a.ID, nack(1, 2*time.Second, Failed), r.now())
-	r.settle()
-	r.passBy(1900 * time.Millisecond)
-	a.wantIDs(t, 1)
-	r.passBy(200 * time.Millisecond)
-	a.wantIDs(t, 1, 1)
-	if r.s.Extended() {
-		t.Error("the state is extended")
-	}
-	// With something else that the first release does not know, the delay is in the state.
-	r.run(store.AppendAdvance(nil, nil))
-	r.s.Settle(a.ID, nack(1, 2*time.Second, Failed), r.now())
-	r.settle()
-	r.passBy(2500 * time.Millisecond)
-	a.wantIDs(t, 1, 1, 1)
-	if d, _ := r.s.Durable(delays); !r.s.mayHold(a.Subscription, minHold) || d.Pending().Len() != 1 {
-		t.Error("the delay is not in the state")
-	}
-}
-
 // A durable continues above its watermark if the messages below it are gone, or wait for their time.
 func TestWatermarkPassesSkippedMessages(t *testing.T) {
 	t.Run("discarded", func(t *testing.T) {

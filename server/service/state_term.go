@@ -28,13 +28,10 @@ type termState struct {
 	halts         map[uint64]int             // by durable: the purges and moves under way; see halt.go
 	rosterStreams map[string][]*RosterStream // by the name of the roster
 	orderRevision uint64                     // the revision that reorder has seen
-	unlisted      bool                       // the record may lack the holders of some subscribers
-	listAgain     int64                      // Mono; see listAll
 
 	upkeep     upkeep
 	suspension suspension
 	advancing  advancing
-	raising    raising
 	compacting compacting
 }
 

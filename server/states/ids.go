@@ -3,7 +3,6 @@ package states
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store"
@@ -65,17 +64,11 @@ func (l *loading) restoreFloor(m *store.Machine) uint32 {
 	return floor
 }
 
-// prepareIDs lets the realm and the cluster record where the ids of the file end, and where the stores continue. Without a floor, only
-// programs that keep revisions need the record of the cluster, so only a file with keys raises the level for it.
+// prepareIDs lets the realm and the cluster record where the ids of the file end, and where the stores continue.
 func (l *loading) prepareIDs(ctx context.Context) error {
-	keyed := slices.ContainsFunc(l.durables, func(d statefile.Durable) bool { return d.Kind.Keyed() })
 	if l.floor != 0 {
 		if err := l.t.Reach(ctx, store.LevelRestore, "new ids after a restore", false); err != nil {
 			return err
-		}
-	} else if keyed && l.t.Cluster.StateHash == "" {
-		if err := l.t.Reach(ctx, store.LevelFork, "recording the last revision of a restore", false); err != nil {
-			l.s.options.Logger.Warn("watchers cannot tell revisions from before this load", "cluster", l.t.Cluster.Name, "err", err)
 		}
 	}
 	return l.t.Reserve(ctx, l.manifest, l.targets, l.floor)

@@ -159,28 +159,18 @@ func (l *loading) prepare(ctx context.Context) error {
 	if len(l.manifest.Stores) == 0 {
 		return fault.Newf(perdurepb.Reason_REASON_LOAD_REFUSED, "the file has no stores")
 	}
-	if l.manifest.Extended {
-		if err := l.t.Extended(ctx); err != nil {
-			return err
-		}
-	}
 	if l.manifest.Level > uint32(store.NewestLevel) {
 		return fault.Newf(perdurepb.Reason_REASON_STATE_NEWER, "the state has level %d, and server %s knows levels up to %d; upgrade this program on the servers",
 			l.manifest.Level, l.s.options.Server, store.NewestLevel)
 	}
-	var suspended, empty, others bool
+	var suspended, empty bool
 	var fits error
 	if err := l.t.Do(ctx, func(svc *service.Service) {
 		suspended, empty = svc.Suspended(), true
 		fits = l.look(svc.Machine)
-		loaded := make(map[string]bool, len(l.names))
-		for _, name := range l.names {
-			loaded[name] = true
-		}
 		svc.Stores(func(st store.Store) bool {
-			empty = empty && st.Untouched()
-			others = !st.Untouched() && !loaded[st.Name()]
-			return !others
+			empty = st.Untouched()
+			return empty
 		})
 	}); err != nil || fits != nil || l.before {
 		return errors.Join(err, fits)
@@ -190,30 +180,13 @@ func (l *loading) prepare(ctx context.Context) error {
 		name := l.t.Cluster.Name
 		return fault.Newf(perdurepb.Reason_REASON_NOT_SUSPENDED, "cluster %s has been used and is not suspended; run perdure cluster suspend %s first", name, name)
 	}
-	if err := l.reachLevel(ctx, others); err != nil || l.open.GetDryRun() {
+	if err := l.t.Reach(ctx, store.Level(l.manifest.Level), "the saved state", l.open.GetDryRun()); err != nil || l.open.GetDryRun() {
 		return err
 	}
 	if err := l.prepareIDs(ctx); err != nil {
 		return err
 	}
 	return l.begin(ctx, suspended)
-}
-
-// reachLevel gives the cluster the level that the load needs: that of the file, and one that keeps
-// the lineages of the other stores, if others says that some are used.
-func (l *loading) reachLevel(ctx context.Context, others bool) error {
-	if level := store.Level(l.manifest.Level); level > 0 {
-		if err := l.t.Reach(ctx, level, "the saved state", l.open.GetDryRun()); err != nil {
-			return err
-		}
-	}
-	if !others || l.open.GetDryRun() {
-		return nil
-	}
-	if err := l.t.Reach(ctx, store.LevelLineage, "keeping the lineages of the other stores", false); err != nil {
-		l.s.options.Logger.Warn("the load makes the clients of the other stores begin again", "cluster", l.t.Cluster.Name, "err", err)
-	}
-	return nil
 }
 
 // look chooses the id of the load. It returns an error if the load is impossible, and

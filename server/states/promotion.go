@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// losslessMark is in the names of files that have no lost message. The manifest cannot say it: earlier releases refuse unknown keys there.
+// losslessMark is in the names of files that have no lost message. The manifest cannot say it: release 0.6 refuses unknown keys there.
 const losslessMark = ".lossless."
 
 // FileOfLossless is FileOfSite for a state that has no confirmed message which the cluster lacks.

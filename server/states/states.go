@@ -96,9 +96,6 @@ type Target struct {
 	AwaitQuiet func(ctx context.Context) (recalled uint64, err error)
 	// Suspended reports whether the service has applied that its cluster is suspended.
 	Suspended func() bool
-	// Extended returns an error if a server of the cluster cannot load a state that release 0.1.0 does
-	// not know, and nil otherwise.
-	Extended func(ctx context.Context) error
 	// Reach raises the cluster's level, unless it has that level. what names the thing that needs it. With
 	// dry set it only finds out whether that is possible.
 	Reach func(ctx context.Context, level store.Level, what string, dry bool) error

@@ -1,6 +1,8 @@
 // Package statefile is the format of a saved cluster state. A [Writer] writes it,
 // a [Reader] reads it, and [Verify] checks it.
 //
+// This package is not offered to users, and may change in any version.
+//
 // It works on an io.Writer and an io.Reader, not on files. It starts no goroutine, and
 // its memory does not grow with the messages of a state. It does not trust its input:
 // it compares every length with a limit before it uses it, and it limits the memory for

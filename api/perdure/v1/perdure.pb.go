@@ -515,8 +515,8 @@ type Error struct {
 	Promotion    uint64                 `protobuf:"varint,11,opt,name=promotion,proto3" json:"promotion,omitempty"`                           // as in ResolveResponse; 0 also if the error does not say
 	MessageLimit uint64                 `protobuf:"varint,12,opt,name=message_limit,json=messageLimit,proto3" json:"message_limit,omitempty"` // STORE_FULL in a PublishOutcome: as in PublishOpened, but of now
 	ByteLimit    uint64                 `protobuf:"varint,13,opt,name=byte_limit,json=byteLimit,proto3" json:"byte_limit,omitempty"`          // the same
-	KeyReused    bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content. Releases up to 0.3.0 do not say
-	// Releases up to 0.5.0 send neither of these.
+	KeyReused    bool                   `protobuf:"varint,20,opt,name=key_reused,json=keyReused,proto3" json:"key_reused,omitempty"`          // CONFLICT: the store has the publish key with other content
+	// The cause of a refusal, for programs.
 	Cause         string `protobuf:"bytes,21,opt,name=cause,proto3" json:"cause,omitempty"`     // tells apart the situations with one reason, such as "disk"; docs/reference/errors.md lists them
 	Durable       string `protobuf:"bytes,22,opt,name=durable,proto3" json:"durable,omitempty"` // whose limit refuses the messages, with the cause "durable-limit"
 	unknownFields protoimpl.UnknownFields
@@ -10170,9 +10170,9 @@ type ClusterSites struct {
 	LagBytes     uint64 `protobuf:"varint,17,opt,name=lag_bytes,json=lagBytes,proto3" json:"lag_bytes,omitempty"`
 	LagMs        uint64 `protobuf:"varint,18,opt,name=lag_ms,json=lagMs,proto3" json:"lag_ms,omitempty"`                      // the age of the oldest entry that it lacks
 	LastEntry    int64  `protobuf:"varint,19,opt,name=last_entry,json=lastEntry,proto3" json:"last_entry,omitempty"`          // cluster time of the last entry that it has, ns since 1970; 0: not known
-	LagEstimated bool   `protobuf:"varint,20,opt,name=lag_estimated,json=lagEstimated,proto3" json:"lag_estimated,omitempty"` // lag_messages and lag_bytes are no upper bounds; clients set it for answers of release 0.3.0
+	LagEstimated bool   `protobuf:"varint,20,opt,name=lag_estimated,json=lagEstimated,proto3" json:"lag_estimated,omitempty"` // lag_messages and lag_bytes are no upper bounds
 	Copying      bool   `protobuf:"varint,21,opt,name=copying,proto3" json:"copying,omitempty"`                               // it needs a whole new copy, or is getting one
-	// The verdict on all of the above. Release 0.3.0 sends none.
+	// The verdict on all of the above.
 	State         string `protobuf:"bytes,22,opt,name=state,proto3" json:"state,omitempty"` // such as "protected" or "copying"
 	Loses         string `protobuf:"bytes,23,opt,name=loses,proto3" json:"loses,omitempty"` // what a promotion would lose now, in words
 	unknownFields protoimpl.UnknownFields
@@ -10520,7 +10520,7 @@ type PromoteSiteRequest struct {
 	Confirm        string                 `protobuf:"bytes,2,opt,name=confirm,proto3" json:"confirm,omitempty"`                                     // the name of the realm; empty: only report what would happen
 	Release        bool                   `protobuf:"varint,3,opt,name=release,proto3" json:"release,omitempty"`                                    // also promote clusters with standby: sync that may lose confirmed messages
 	Cluster        string                 `protobuf:"bytes,4,opt,name=cluster,proto3" json:"cluster,omitempty"`                                     // only this cluster; the realm stays where it is
-	ConfirmCluster string                 `protobuf:"bytes,5,opt,name=confirm_cluster,json=confirmCluster,proto3" json:"confirm_cluster,omitempty"` // with cluster, in place of confirm: release 0.3.0 would promote the whole site
+	ConfirmCluster string                 `protobuf:"bytes,5,opt,name=confirm_cluster,json=confirmCluster,proto3" json:"confirm_cluster,omitempty"` // with cluster, in place of confirm
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -13186,7 +13186,7 @@ type PurgeMessagesRequest struct {
 	Ids           []uint64               `protobuf:"varint,3,rep,packed,name=ids,proto3" json:"ids,omitempty"`                          // 1 to 10,000, in any order; none above the last id of the store
 	Lineage       uint64                 `protobuf:"fixed64,4,opt,name=lineage,proto3" json:"lineage,omitempty"`                        // of the store, in which the ids were seen; only a dry run may have 0
 	DryRun        bool                   `protobuf:"varint,5,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`             // only count
-	WholeStore    bool                   `protobuf:"varint,6,opt,name=whole_store,json=wholeStore,proto3" json:"whole_store,omitempty"` // instead of durable: from all durables, the retention and the links; 0.3.0 answers NO_SUCH_DURABLE
+	WholeStore    bool                   `protobuf:"varint,6,opt,name=whole_store,json=wholeStore,proto3" json:"whole_store,omitempty"` // instead of durable: from all durables, the retention and the links
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -15726,7 +15726,7 @@ type StatusResponse struct {
 	Promotion     uint64                 `protobuf:"varint,21,opt,name=promotion,proto3" json:"promotion,omitempty"`                            // as in ResolveResponse
 	LevelWaits    string                 `protobuf:"bytes,22,opt,name=level_waits,json=levelWaits,proto3" json:"level_waits,omitempty"`         // what the newest level brings, and for which step it waits; empty if the realm has it
 	HeldLevel     uint32                 `protobuf:"varint,23,opt,name=held_level,json=heldLevel,proto3" json:"held_level,omitempty"`           // the lowest level that comes only by an operator's upgrade; 0: none
-	Findings      []*Finding             `protobuf:"bytes,24,rep,name=findings,proto3" json:"findings,omitempty"`                               // warnings and problems as data; releases up to 0.5.0 send none
+	Findings      []*Finding             `protobuf:"bytes,24,rep,name=findings,proto3" json:"findings,omitempty"`                               // warnings and problems as data
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -19096,7 +19096,7 @@ type DiagnoseResponse struct {
 	BuildRevision string                  `protobuf:"bytes,15,opt,name=build_revision,json=buildRevision,proto3" json:"build_revision,omitempty"` // as in StatusResponse
 	OneAuthority  bool                    `protobuf:"varint,16,opt,name=one_authority,json=oneAuthority,proto3" json:"one_authority,omitempty"`   // an authority of --peer-tls-ca also vouches for the certificates of clients
 	Issuers       []string                `protobuf:"bytes,17,rep,name=issuers,proto3" json:"issuers,omitempty"`                                  // for each issuer whose keys the server could not read at its last attempt: which, and why
-	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups that outlive it; up to release 0.4.0, any schedule
+	BacksUp       bool                    `protobuf:"varint,18,opt,name=backs_up,json=backsUp,proto3" json:"backs_up,omitempty"`                  // it has a schedule for backups that outlive it
 	PlainLogins   string                  `protobuf:"bytes,19,opt,name=plain_logins,json=plainLogins,proto3" json:"plain_logins,omitempty"`       // the networks that may send passwords without TLS
 	DiskHangs     bool                    `protobuf:"varint,20,opt,name=disk_hangs,json=diskHangs,proto3" json:"disk_hangs,omitempty"`            // disk_problem is that the disk does not answer
 	SetsUp        bool                    `protobuf:"varint,21,opt,name=sets_up,json=setsUp,proto3" json:"sets_up,omitempty"`                     // it has the settings of a setup

@@ -25,7 +25,7 @@ type QueueState struct {
 	Head    uint64 // the revision of the topology's key head
 }
 
-// Given reports whether the leader has sent a state. It sends one only for a queue, and a leader of release 0.4.0 never does.
+// Given reports whether the leader has sent a state. It sends one only for a queue.
 func (s QueueState) Given() bool { return s.Head != 0 }
 
 // Place is where a watcher of a map is within the present values.

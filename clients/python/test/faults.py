@@ -68,9 +68,9 @@ class Call:
 
 
 def no_path(call: Call) -> Answer:
-    """Is the answer of release 0.3.0 to an unknown path."""
+    """Is the answer to an unknown path."""
     text = f'the API has no path "{urlsplit(call.target).path}"; docs/reference/routes.md lists the paths'
-    return 404, {"error": refusal("NOT_FOUND")[1]["error"] | {"message": text}}
+    return 404, {"error": refusal("NO_SUCH_PATH")[1]["error"] | {"message": text}}
 
 
 class Fake(ThreadingHTTPServer):
@@ -877,27 +877,11 @@ class Hosts(Base):
     def test_unknown_path_is_not_a_missing_key(self) -> None:
         self.server.answer = no_path
         self.assertRaisesRegex(NotDoneError, "NO_SUCH_PATH", self.client.map("e", "m").get, "a")
-        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", "m").get, "../a")
 
-    def test_earlier_server_gets_the_names_that_keep_their_slashes(self) -> None:
-        self.server.answer = lambda call: no_path(call) if "/~/" in call.target else (200, {})
-        for key in ("~%2F?#", "a;b/c\\d"):
-            self.client.map("e", "m").delete(key)
-        self.assertEqual(
-            [urlsplit(call.target).path for call in self.server.calls[1::2]],
-            ["/v1/endpoints/e/maps/m/keys/" + key for key in ("%7E%252F%3F%23", "a%3Bb%2Fc%5Cd")],
-        )
-        for name, key in (("m", "?/../a"), ("m", "a//?"), ("m", "?/"), ("m", ""), ("m/keys", "?")):
-            self.assertRaisesRegex(NotDoneError, "UNSUPPORTED", self.client.map("e", name).delete, key)
-
-    def test_earlier_server_creates_no_durable_without_its_rules(self) -> None:
-        def says(status: int, text: str) -> Answer:
-            return status, {"error": refusal("INVALID_ARGUMENT")[1]["error"] | {"message": text}}
-
-        unknown = 'PUT /v1/endpoints/{endpoint}/durables/{durable} has no parameter "rules"; it takes kind, matcher'
-        self.first("d", says(400, unknown), says(405, "this path takes PUT, DELETE, not PATCH"))
-        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED.*upgrade", self.work.create, rules={"backoff": [0.5, 2]})
-        self.assertRaisesRegex(NotDoneError, "UNSUPPORTED.*upgrade", self.work.change, subjects="a")
+    def test_rules_travel_with_the_units_of_the_api(self) -> None:
+        self.server.answer = lambda _: (200, {})
+        self.work.create(rules={"backoff": [0.5, 2]})
+        self.work.change(subjects="a")
         self.assertEqual(
             [call.body.get("rules") for call in self.server.calls], [{"backoff": ["500ms", "2000ms"]}, None]
         )

@@ -36,16 +36,6 @@ export interface ErrorJson {
 }
 
 export function fromJson({ error }: ErrorJson): PerdureError {
-  // Release 0.3.0 gives an unknown path the reason of a missing key.
-  if (error.reason === "NOT_FOUND" && error.message.startsWith("the API has no path")) {
-    return error.message.startsWith('the API has no path "/v1/~/')
-      ? new NotDoneError("UNSUPPORTED", "the server cannot get this name safely through a proxy; upgrade it")
-      : new NotDoneError("NO_SUCH_PATH", error.message);
-  }
-  // Release 0.3.0 knows neither this parameter nor this method.
-  if (error.reason === "INVALID_ARGUMENT" && /^PUT \S+ has no parameter "rules"|^this path takes .*, not PATCH$/.test(error.message)) {
-    return new NotDoneError("UNSUPPORTED", "the server can neither give a durable rules nor change one; upgrade it");
-  }
   // After KEY_FORGOTTEN, this attempt has stored nothing. Transport.change knows whether an earlier one may have.
   if (error.outcome !== "not_done" && error.reason !== "KEY_FORGOTTEN") return new OutcomeUnknownError(error.message, error.retryable);
   const refusal = new NotDoneError(error.reason, error.message, error.retryable);

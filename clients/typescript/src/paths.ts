@@ -18,14 +18,3 @@ export function route(...names: string[]): string {
   // This form has nothing to decode. A lone ~ stands for an empty name, which the server refuses.
   return `/v1/~/${parts.map((part) => part.replaceAll("~", "%7E").replaceAll("%", "~") || "~").join("/")}`;
 }
-
-/**
- * Returns the usual form of a path below /v1/~/, which servers of 0.3.0 need. There is none if a proxy that decodes
- * slashes and resolves dots would lead it to another object.
- */
-export function plainForm(safe: string): string | undefined {
-  if (!safe.startsWith("/v1/~/")) return undefined;
-  const rest = safe.slice("/v1/~/".length);
-  const parts = rest.split("/").flatMap((part, i, all) => (i === 5 && all[2] === "maps" && all[4] === "keys" ? part.split("~2F") : part));
-  return parts.some((part) => /^(~|\.{0,2})$|~2F/.test(part)) ? undefined : `/v1/${rest.replaceAll("~", "%")}`;
-}

@@ -5,7 +5,6 @@ import { type Answer, type Dispatcher, isIntercepted, type Outgoing, resolvingAg
 import { type ErrorJson, foreignStatus, fromJson, markForeign, NotDoneError, OutcomeUnknownError, PerdureError } from "./errors.js";
 import { instance, isLoopback, isTrue, likeNode, newDenoPool, onNode, onWorkerd, programName, proxyVariable } from "./host.js";
 import { duration, isPlain, toBase64 } from "./message.js";
-import { plainForm } from "./paths.js";
 import { Places, type Target, targetOf } from "./places.js";
 import { type Follower, promotionHeader, Sites } from "./sites.js";
 
@@ -191,8 +190,6 @@ class Limit implements Stopper {
 }
 
 interface Attempt {
-  /** That of the call, or its form for an earlier server. */
-  path: string;
   /** The time for the server, apart from a wait on purpose. */
   patience: number;
   /** The whole time. */
@@ -228,7 +225,7 @@ export class Transport {
       if (allowed !== true) throw new TypeError(`${refusal}, or allow it with plainLogin: true or PERDURE_CLIENT_PLAIN_LOGIN=true`);
     }
     checkTimeout(timeout);
-    // A browser may send only the headers that the server lists, and servers of 0.3.0 do not list this one.
+    // A browser may send only the headers that the server lists, and each one costs a preflight.
     if (likeNode || name !== undefined) this.#identity = encodeURIComponent((name ?? programName()).replace(/\p{Surrogate}/gu, "?"));
     this.#urls = urls.map((u) => u.origin + u.pathname.replace(/\/$/, ""));
     this.#addresses = options.fetch ? [] : urls.map((u) => new Addresses(u));
@@ -343,7 +340,6 @@ export class Transport {
     // The steady clock stands while the machine sleeps, and the wall clock can be set back.
     const left = () => timeout - Math.max(performance.now() - steady, Date.now() - wall);
     const stop = call.stop ?? call.signal;
-    let { path } = call;
     for (let failures = 1; ; failures++) {
       const server = this.#sites.choose(this.#current);
       const turn = this.#addresses[server]?.turn ?? 0;
@@ -352,15 +348,9 @@ export class Transport {
       const began = performance.now();
       if (allowed <= 0) throw verdict(call, new NotDoneError("TIMEOUT", "the time of the call is over", true));
       try {
-        return await this.#attempt(server, call, { path, patience: Math.min(patience, allowed), allowed, again: failures > 1 }, read);
+        return await this.#attempt(server, call, { patience: Math.min(patience, allowed), allowed, again: failures > 1 }, read);
       } catch (error) {
         if (!(error instanceof PerdureError)) throw error;
-        const plain = error.reason === "UNSUPPORTED" ? plainForm(path) : undefined;
-        if (plain !== undefined) {
-          path = plain;
-          failures--;
-          continue;
-        }
         const doubtful = error instanceof OutcomeUnknownError;
         call.doubtful ||= doubtful;
         if (call.signal?.aborted) throw verdict(call, interrupted(call.signal));
@@ -434,7 +424,7 @@ export class Transport {
     // A balancer keeps a connection at its server. So a retry uses up its connection, and the next one can get another server.
     if (attempt.again && likeNode) headers.connection = "close";
     const pathAt = `${url}/`.indexOf("/", "https://".length);
-    const path = `${url.slice(pathAt)}${attempt.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
+    const path = `${url.slice(pathAt)}${call.path}?${queryOf(attempt.patience * 0.8, call.query)}`;
     return { origin: url.slice(0, pathAt), path, method: call.method, headers, body };
   }
 

@@ -13,8 +13,8 @@ const aborted = (signal) => new Promise((resolve) => signal.addEventListener("ab
 const outcomes = async (calls) => (await Promise.allSettled(calls)).map((r) => r.reason?.reason ?? "stored");
 const during = (from, to, fault) => (request, serve) => (now() >= from && now() < to ? fault(request, serve) : serve());
 
-/** Is the answer of release 0.3.0 to an unknown path. */
-const noPath = ({ path }) => answer(404, { error: { reason: "NOT_FOUND", message: `the API has no path "${path}"`, outcome: "not_done", retryable: false } });
+/** Is the answer to an unknown path. */
+const noPath = ({ path }) => answer(404, { error: { reason: "NO_SUCH_PATH", message: `the API has no path "${path}"`, outcome: "not_done", retryable: false } });
 
 async function lose(_, serve) {
   await serve();
@@ -174,15 +174,6 @@ modelled("a consumer keeps its login when another caller changes its limit", asy
   same([...new Set(server.requests.map((request) => request.headers.get("Authorization")))], ["Bearer worker"]);
 });
 
-modelled("an earlier server creates no durable without its rules", async ({ server, work }) => {
-  const says = (status, message) => () => answer(status, { error: { reason: "INVALID_ARGUMENT", message, outcome: "not_done", retryable: false } });
-  server.fault = says(400, 'PUT /v1/endpoints/{endpoint}/durables/{durable} has no parameter "rules"; it takes kind, matcher');
-  await rejects(work.create({ rules: { maxDeliveries: 3, backoff: [500, 2000] } }), { reason: "UNSUPPORTED" });
-  server.fault = says(405, "this path takes PUT, DELETE, not PATCH");
-  await rejects(work.change({ subjects: "a" }), { reason: "UNSUPPORTED" });
-  same(server.requests.map((request) => request.body), [{ rules: { max_deliveries: 3, backoff: ["500ms", "2000ms"] } }, { subjects: "a" }]);
-});
-
 // Time limits and order
 
 for (const [name, rules, limit] of [["ack_timeout", { ack_timeout_ms: 5000 }, {}], ["maxTime", {}, { maxTime: 5000, lease: 2000 }]]) {
@@ -323,21 +314,16 @@ modelled("a path has nothing that a proxy could misread", async ({ server, clien
   );
 });
 
+modelled("rules travel with the names and units of the API", async ({ server, work }) => {
+  server.fault = () => answer(200, {});
+  await work.create({ rules: { maxDeliveries: 3, backoff: [500, 2000] } });
+  await work.change({ subjects: "a" });
+  same(server.requests.map((request) => request.body), [{ rules: { max_deliveries: 3, backoff: ["500ms", "2000ms"] } }, { subjects: "a" }]);
+});
+
 modelled("an unknown path is not a missing key", async ({ server, client }) => {
   server.fault = noPath;
   await rejects(client.map("e", "m").get("a"), { reason: "NO_SUCH_PATH" });
-  await rejects(client.map("e", "m").get("../a"), { reason: "UNSUPPORTED" });
-});
-
-modelled("an earlier server gets the names that keep their slashes", async ({ server, client }) => {
-  server.fault = (request) => (request.path.includes("/~/") ? noPath(request) : answer(200, {}));
-  for (const key of ["~%2F?#", "a;b/c\\d"]) await client.map("e", "m").delete(key);
-  same(
-    [server.requests[1].path, server.requests[3].path],
-    ["%7E%252F%3F%23", "a%3Bb%2Fc%5Cd"].map((key) => `/v1/endpoints/e/maps/m/keys/${key}`),
-  );
-  for (const key of ["?/../a", "a//?", "?/", ""]) await rejects(client.map("e", "m").delete(key), { reason: "UNSUPPORTED" });
-  await rejects(client.map("e", "m/keys").delete("?"), { reason: "UNSUPPORTED" });
 });
 
 modelled("the limit of a proxy is named", async ({ server, client }) => {

@@ -161,11 +161,7 @@ func (p *Plan) addBroker(first *catalog.SetUp, log *slog.Logger) error {
 		return nil
 	}
 	first.Importing = !p.config.Load
-	level := uint32(catalog.NewestLevel)
-	if p.config.HoldLevel {
-		level = uint32(catalog.LevelSetUp)
-	}
-	added := rabbit.PlanAccess(first.Realm, level, p.broker.Hosts, p.logins, first.Hashes)
+	added := rabbit.PlanAccess(first.Realm, p.broker.Hosts, p.logins, first.Hashes)
 	for _, h := range p.broker.Hosts {
 		if _, listed := virtualHost(first.Realm, h.Name); !listed && !added.Adds(h.Name) {
 			return fmt.Errorf("virtual host %q of setup_definitions needs a cluster; add it to amqp.vhosts of setup_realm", h.Name)

@@ -3,7 +3,6 @@ package amqpapi
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"maps"
 	"math"
 	"slices"
@@ -25,7 +24,7 @@ func (c *call) processes() (map[string]*client.ProcessStatus, error) {
 	return own.Admin().Processes(c.ctx)
 }
 
-// vitals returns those of the servers that answer, by name. A server of release 0.4.0 has none.
+// vitals returns those of the servers that answer, by name.
 func (c *call) vitals(processes map[string]*client.ProcessStatus) (map[string]inproc.Vitals, error) {
 	all := map[string]inproc.Vitals{}
 	for server, p := range processes {
@@ -35,7 +34,7 @@ func (c *call) vitals(processes map[string]*client.ProcessStatus) (map[string]in
 		ctx, cancel := context.WithTimeout(c.ctx, serverTime)
 		answers, _, err := c.own.Admin().AskGateway(ctx, inproc.VitalsGateway, server, nil)
 		cancel()
-		if err != nil && !errors.Is(err, client.ErrUnsupported) {
+		if err != nil {
 			return nil, failedf("the alarms of server %s are unknown: %s; try again", server, httpjson.Plain(err))
 		}
 		var v inproc.Vitals

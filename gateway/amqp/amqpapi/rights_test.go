@@ -171,7 +171,7 @@ func (w *rightsWorld) importFile(tag string) string {
 	for _, u := range must(w.admin.ExportUsers(w.T.Context())) {
 		hashes[u.Name] = u.Hash
 	}
-	plan := rabbit.PlanAccess(must(realm.Parse("", document)), 5, file.Hosts, must(file.Logins()), hashes)
+	plan := rabbit.PlanAccess(must(realm.Parse("", document)), file.Hosts, must(file.Logins()), hashes)
 	must(w.admin.ApplyRealm(w.T.Context(), must(realm.SetAccess("import", document, plan.Hosts, plan.Users)), "import"))
 	for _, step := range plan.Changes {
 		if step.Login != nil {

@@ -121,7 +121,7 @@ func (change *PolicyChange) operation() (vhost.Operation, error) {
 
 // ChangePolicy plans a change, and carries it out unless it is a dry run. It then waits until the queues have followed. It needs administer.
 func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, change PolicyChange) (*PolicyPlan, error) {
-	h, err := openForPolicies(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return nil, err
 	}
@@ -149,25 +149,12 @@ func ChangePolicy(ctx context.Context, c *client.Client, v realm.VirtualHost, ch
 
 // SetDefaultQueueType sets the type of new queues without x-queue-type. It needs administer.
 func SetDefaultQueueType(ctx context.Context, c *client.Client, v realm.VirtualHost, kind string) error {
-	h, err := openForPolicies(ctx, c, v)
+	h, err := openAsUser(ctx, c, v)
 	if err != nil {
 		return err
 	}
 	defer h.Close()
 	return asInvalid(h.ChangeOrUnknown(func(e *topology.Editor) error { return e.SetDefaultQueueType(kind) }))
-}
-
-// openForPolicies is openAsUser for a change that depends on the level of the realm.
-func openForPolicies(ctx context.Context, c *client.Client, v realm.VirtualHost) (*vhost.Host, error) {
-	h, err := openAsUser(ctx, c, v)
-	if err != nil {
-		return nil, err
-	}
-	if err := h.LearnLevel(); err != nil {
-		h.Close()
-		return nil, err
-	}
-	return h, nil
 }
 
 // asInvalid gives a refusal of the topology the form of the other errors.

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/perdure/perdure/client"
@@ -125,9 +124,6 @@ func askCopies(ctx context.Context, c *client.Client, q copiesQuestion) (*copies
 	}
 	for _, p := range problems {
 		err = cmp.Or(err, refusef(p.Reason, "server %s cannot route the message: %s", p.Server, p.Message))
-	}
-	if err != nil && strings.Contains(err.Error(), "this version cannot list") { // only earlier gateways answer so, and their texts never change
-		err = refusef("UNSUPPORTED", "the servers with an AMQP listener run an earlier version, which cannot route for this command; upgrade them")
 	}
 	return nil, cmp.Or(outage, err, refusef("UNSUPPORTED", "no server has an AMQP listener; start one with --listen-amqp, or use perdure dev --amqp"))
 }

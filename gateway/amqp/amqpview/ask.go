@@ -73,7 +73,7 @@ type Answer struct {
 	List
 	Unknown  bool   `json:"unknown,omitempty"`  // the gateway has no cache of the virtual host
 	Outdated string `json:"outdated,omitempty"` // why its cache may be outdated
-	Details  bool   `json:"details,omitempty"`  // it knows Query.Exchange and Query.Detail; a gateway of release 0.4.0 ignores them
+	Details  bool   `json:"details,omitempty"`  // always true; the commands of release 0.6 read it
 	server   string
 }
 
@@ -88,7 +88,6 @@ func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 	l := Empty(q.Kind)
 	for _, p := range problems {
 		switch p.Reason {
-		case "UNSUPPORTED": // an earlier version has no gateway
 		case "UNAVAILABLE":
 			l.Warnings = append(l.Warnings, fmt.Sprintf("server %s does not answer, so its %s are missing", p.Server, q.Kind))
 		case "INVALID_ARGUMENT":
@@ -112,20 +111,13 @@ func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 	return l, askEach(ctx, admin, q, gateways, l)
 }
 
-// askOne takes the page from the first gateway that answers. Gateways with a current cache come first, and among them those that know details.
+// askOne takes the page from the first gateway that answers. Gateways with a current cache come first.
 func askOne(ctx context.Context, admin *client.Admin, q Query, gateways []Answer) (*List, error) {
 	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster",
 		cmp.Or(gateways[0].VHost, cmp.Or(gateways[0].VHosts...)))
-	rank := map[bool]int{true: 0, false: 1}
-	slices.SortStableFunc(gateways, func(a, b Answer) int {
-		return cmp.Or(cmp.Compare(a.Outdated, b.Outdated), rank[a.Details]-rank[b.Details])
-	})
+	slices.SortStableFunc(gateways, func(a, b Answer) int { return cmp.Compare(a.Outdated, b.Outdated) })
 	for _, d := range gateways {
 		if d.Unknown {
-			continue
-		}
-		if q.Exchange != "" && !d.Details {
-			err = &client.Error{Reason: "UNSUPPORTED", Message: fmt.Sprintf("server %s is too old to select an exchange; upgrade it", d.server)}
 			continue
 		}
 		var page *List

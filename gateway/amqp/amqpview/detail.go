@@ -10,7 +10,7 @@ const (
 
 // QueueDetail is what Query.Detail adds to a queue.
 type QueueDetail struct {
-	OldestAge    time.Duration `json:"oldest_age,omitempty"` // 0 without messages, and under a leader of release 0.4.0
+	OldestAge    time.Duration `json:"oldest_age,omitempty"` // 0 without messages
 	Arrived      uint64        `json:"arrived"`              // ever, under all leaders
 	Acknowledged uint64        `json:"acknowledged"`
 	Delays       bool          `json:"delays,omitempty"`       // its messages wait for their expiry, not for a consumer

@@ -2,7 +2,6 @@ package amqpview
 
 import (
 	"context"
-	"errors"
 
 	"github.com/perdure/perdure/client"
 )
@@ -11,8 +10,6 @@ import (
 func AskServer(ctx context.Context, admin *client.Admin, server string, q Query) (*List, error) {
 	answers, problems, err := askGateways(ctx, admin, server, Question{Query: q})
 	switch {
-	case errors.Is(err, client.ErrUnsupported): // an earlier version has no gateway
-		return nil, nil
 	case len(problems) > 0:
 		return nil, unavailable("%s", problems[0].Message)
 	case len(answers) == 0:

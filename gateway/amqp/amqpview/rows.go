@@ -77,7 +77,6 @@ type Connection struct {
 	Consumers int       `json:"consumers"`
 	Unacked   int       `json:"unacked"`
 
-	// A gateway of release 0.4.0 tells neither.
 	Listener string `json:"listener,omitempty"` // the server's address
 	TLS      bool   `json:"tls,omitempty"`
 }

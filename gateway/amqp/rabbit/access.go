@@ -22,15 +22,8 @@ type Access struct {
 	Users   []realm.User        `json:"-"` // with all the grants and tags that they then have
 	Lacking []Omission          `json:"-"`
 
-	level uint32   // of the realm
 	named []string // the virtual hosts of the file that the realm has afterwards
 }
-
-// PatternsLevel is the level from which a realm takes grants with patterns. PatternsTooEarly says why a plan lacks one below it.
-const (
-	PatternsLevel    = 4
-	PatternsTooEarly = "below level 4, a permission holds for a whole virtual host"
-)
 
 // Step is one change of an [Access].
 type Step struct {
@@ -43,8 +36,8 @@ type Step struct {
 }
 
 // PlanAccess returns what a file adds to a realm of a level. hashes are those of the realm's passwords, by user.
-func PlanAccess(r *realm.Realm, level uint32, hosts []*Host, logins *Logins, hashes map[string]string) Access {
-	a := Access{Changes: []Step{}, Lacking: slices.Clone(logins.Lacking), level: level}
+func PlanAccess(r *realm.Realm, hosts []*Host, logins *Logins, hashes map[string]string) Access {
+	a := Access{Changes: []Step{}, Lacking: slices.Clone(logins.Lacking)}
 	a.addHosts(r, hosts)
 	for _, h := range hosts {
 		if hasHost(r.VirtualHosts, h.Name) || a.Adds(h.Name) { // the plan names a virtual host that it leaves out
@@ -189,13 +182,7 @@ func (a *Access) grantsIn(u *User, host string) (grants []realm.Grant) {
 		grants = append(grants, realm.Grant{May: may, Endpoints: []string{objectOf(host).Endpoint}})
 	}
 	at := slices.IndexFunc(u.Patterns, func(g realm.Grant) bool { return g.VHost == host })
-	switch {
-	case at < 0:
-	case a.level < PatternsLevel:
-		a.Lacking = append(a.Lacking, Omission{
-			VHost: host, Kind: "permission", Name: u.Name, Why: PatternsTooEarly, Do: "run perdure realm upgrade, and import the file again",
-		})
-	default:
+	if at >= 0 {
 		grants = append(grants, u.Patterns[at])
 	}
 	return grants
@@ -232,9 +219,6 @@ func (a *Access) setTags(s *realm.Security, u *User) (changes []string) {
 		s.Users[0] = before
 		a.refuse("", "user", u.Name, err)
 		return nil
-	}
-	if a.level < PatternsLevel {
-		s.Users[0].Tags = ""
 	}
 	if tags := s.Users[0].Tags; tags != before.Tags {
 		changes = append(changes, "tags: ["+strings.ReplaceAll(tags, ",", ", ")+"]")

@@ -77,8 +77,6 @@ func parse(data []byte) (*file, error) {
 	switch {
 	case err != nil:
 		return nil, err
-	case !utf8.Valid(text):
-		return nil, errors.New("the text is not UTF-8; " + usertext.NotUTF8(text))
 	case len(bytes.TrimSpace(text)) == 0:
 		return nil, errors.New("the file is empty; " + howToExport)
 	case bytes.TrimSpace(text)[0] != '{':

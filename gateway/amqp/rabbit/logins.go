@@ -207,7 +207,7 @@ func (u *User) readPassword(a account) (unusable string, _ error) {
 	return "", nil
 }
 
-// readTags reads a list, or the text with commas that earlier versions export.
+// readTags reads a list, or the text with commas that RabbitMQ exported before 3.9.
 func (u *User) readTags(tags any) error {
 	list, isList := tags.([]any)
 	if !isList && tags != nil {

@@ -175,7 +175,7 @@ func TestErrorsNameTheCause(t *testing.T) {
 		`{"error":"not_authorized"}`:             "none of the keys",
 		`{"queues":[{"name":"q"`:                 "ends in the middle",
 		"{\"queues\":[\n {\"name\":\"ü\",}]}":    "line 2, column 14: the JSON is malformed",
-		"{\"queues\":[{\"name\":\"K\xfcche\"}]}": "Windows-1252",
+		"{\"queues\":[{\"name\":\"K\xfcche\"}]}": "line 1 is not UTF-8",
 		`{"queues":[]}{"queues":[]}`:             "line 1, column 14: more text follows",
 		"{\"a\":{},\"vhosts\":[\n {}]}":          "line 2, column 2: entry 1 of vhosts has no name",
 		`{"vhosts":[{"name":"/"}, null]}`:        "line 1, column 26: entry 2 of vhosts has no name",

@@ -38,10 +38,9 @@ func (e *Editor) RemoveGateway(id string) error {
 
 // outlives reports whether a queue with auto-delete stays after its last consumer.
 // A gateway that has taken a new id has lost the consumers of its former id.
-// Release 0.4.0 ignores the mark, so there an abandoned queue would fill for ever. While that release may return, only durable queues stay.
 func (e *Editor) outlives(c *Consumer) bool {
 	lost := e.Abandons || c.Owner.Gateway != e.Self
-	return lost && e.Alive(c.Queue) && (e.queues[c.Queue].Durable || !e.MayDowngrade)
+	return lost && e.Alive(c.Queue)
 }
 
 // abandon removes the last consumer of a queue with auto-delete, after the loss of its gateway.

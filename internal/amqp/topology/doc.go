@@ -20,21 +20,17 @@
 //
 // No entry refers to a missing one. A deleted queue stays as "gone" until its durable is deleted, and no dead letter from it or for it waits.
 // A deletion with if-empty first sets "unless". The store then decides, and until then the queue is [Undecided].
-// [ExclusiveConflict] explains "asked". The loss of a gateway sets "abandoned" instead of deleting a queue or an exchange. Release 0.4.0 ignores both fields.
+// [ExclusiveConflict] explains "asked". The loss of a gateway sets "abandoned" instead of deleting a queue or an exchange.
 // [Topology.Recent] explains the key v/recent, and [PoliciesKey] the key v/policies. The key v/queue-type has the default queue type in its field "type".
 //
 // # Versions
 //
-// The key v/format has a table with the field "version". Without that key the version is 1. Release 0.4.0 neither writes nor
-// reads the key, and leaves it in place. A new field or letter needs no new version if a gateway that ignores it still acts correctly.
+// The key v/format has a table with the field "version". Without that key the version is 1.
+// A new field or letter needs no new version if a gateway that ignores it still acts correctly.
 //
 // Any other change needs one. A gateway raises the version in the transaction that first uses the new form, or in an earlier one. It puts v/format
 // before the other keys, and changes or deletes the keys "head" and "routes". An older gateway then stops serving the virtual host: see [CheckVersion].
 //
 // Version 2 adds policies, the default queue type, and the delayed and hash exchanges. A topology gets it with the first of these: see [Editor.RaiseVersion].
-// Release 0.4.0 checks no version, so that rise has two more rules:
-//
-//  1. It needs level 3 of the realm. The operator has then upgraded the servers, and given up the way back.
-//  2. Its transaction deletes "head", and the head has the key "head2" from then on. This stops what no level reaches, such as an old
-//     perdure amqp import. Release 0.4.0 takes entries only together with "head", and compares that key before it routes or changes. So it waits.
+// That transaction deletes "head", and the head has the key "head2" from then on.
 package topology

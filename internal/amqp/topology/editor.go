@@ -26,12 +26,10 @@ type Editor struct {
 	// Self is the id of the gateway that makes the changes.
 	Self string
 	// Abandons says that clients do not leave on purpose: their gateway stops, or is lost.
-	Abandons bool
-	// MayDowngrade says that the servers can still return to release 0.4.0.
-	MayDowngrade bool
-	newID        func() string
-	undo         Changes
-	size, edits  int
+	Abandons    bool
+	newID       func() string
+	undo        Changes
+	size, edits int
 }
 
 // Edit begins changes in the name of a gateway. newID returns an id that no entry ever had. Nothing else may use the topology until Finish.

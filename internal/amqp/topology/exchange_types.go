@@ -10,7 +10,7 @@ import (
 // RoutesAs returns the type whose rules the exchange follows.
 func (x *Exchange) RoutesAs() string { return routing.RoutesAs(x.Type, x.Args) }
 
-// standardType reports whether AMQP itself has a type. Release 0.4.0 knows no other.
+// standardType reports whether AMQP itself has a type.
 func standardType(kind string) bool {
 	return slices.Contains([]string{routing.Direct, routing.Fanout, routing.Topic, routing.Headers}, kind)
 }

@@ -70,9 +70,7 @@ func (e *Editor) DeclareExchange(x Exchange) error {
 		return err
 	}
 	if !standardType(x.Type) {
-		if err := e.RaiseVersion("the exchange type " + x.Type); err != nil {
-			return err
-		}
+		e.RaiseVersion()
 	}
 	x.ID = e.newID()
 	e.PutExchange(x)

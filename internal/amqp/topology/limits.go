@@ -12,7 +12,7 @@ const (
 	MaxArguments = 64 << 10
 	// MaxPolicies bounds the patterns that a declaration tries. It includes the operator policies.
 	MaxPolicies = 1000
-	// MaxPriority is the highest x-max-priority, as in RabbitMQ. A realm of level 2 allows only 31.
+	// MaxPriority is the highest x-max-priority, as in RabbitMQ.
 	MaxPriority = 255
 )
 

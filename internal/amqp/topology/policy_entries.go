@@ -79,9 +79,7 @@ func (e *Editor) PutPolicies(all ...Policy) error {
 		return wire.Errorf(wire.PreconditionFailed, "vhost '%s' may have %d policies, with %d MiB together; delete some, or let one pattern match more names",
 			e.name, MaxPolicies, maxPolicyBytes>>20)
 	}
-	if err := e.RaiseVersion("a policy"); err != nil {
-		return err
-	}
+	e.RaiseVersion()
 	for _, p := range all {
 		switch old, value := e.policies.Find(p.Name, p.Operator), encode(p.fields()); {
 		case old == nil:
@@ -143,9 +141,7 @@ func (e *Editor) SetDefaultQueueType(kind string) error {
 	if kind == e.DefaultQueueType() {
 		return nil
 	}
-	if err := e.RaiseVersion("a default queue type"); err != nil {
-		return err
-	}
+	e.RaiseVersion()
 	e.put(QueueTypeKey, encode([]entryField{{typeField, &kind}}))
 	return nil
 }

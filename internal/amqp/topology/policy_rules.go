@@ -120,11 +120,6 @@ func (p *Policy) lacks(key string, v wire.Value) string {
 	return ""
 }
 
-// Acts reports whether a prepared policy sets a key that has an effect.
-func (p *Policy) Acts() bool {
-	return p.Unsupported == "" && len(p.kinds) > 0 && p.Definition.Without(idleKeys...) != ""
-}
-
 func (p *Policy) fits(name, kind string) bool {
 	return slices.Contains(p.kinds, kind) && p.pattern.Matches(name)
 }

@@ -52,9 +52,6 @@ func TestRefusedPoliciesChangeNothing(t *testing.T) {
 	}
 	checkError(t, e.PutPolicies(many...), wire.PreconditionFailed, "may have 1000 policies")
 	checkError(t, e.SetDefaultQueueType(stream), wire.PreconditionFailed, "classic or quorum")
-	e.MayDowngrade = true
-	checkError(t, e.PutPolicies(many[0]), wire.PreconditionFailed, "realm upgrade")
-	checkError(t, e.SetDefaultQueueType(quorum), wire.PreconditionFailed, "realm upgrade")
 	if changes := e.Finish(); len(changes) > 0 {
 		t.Errorf("the changes are %q", changes)
 	}

@@ -3,7 +3,7 @@ package topology
 import "github.com/perdure/perdure/internal/amqp/wire"
 
 // A quorum queue gets RabbitMQ's defaults when it is created, or never: its entry and the rules of its durable must agree.
-// An argument records that, because release 0.4.0 keeps unknown arguments when it writes an entry again.
+// An argument records that.
 const (
 	rabbitDefaults      = "x-perdure-rabbitmq-defaults"
 	quorumLevels        = 2

@@ -45,18 +45,11 @@ func Raised(value string) bool {
 // Raised reports whether the topology has a version above the first one.
 func (t *Topology) Raised() bool { return Raised(t.entries[VersionKey]) }
 
-// MayRaise reports whether RaiseVersion would succeed.
-func (e *Editor) MayRaise() bool { return !e.MayDowngrade || e.Raised() }
-
-// RaiseVersion prepares the topology for an entry of version 2, which what describes. It must come after all other checks of an operation.
-func (e *Editor) RaiseVersion(what string) error {
-	if !e.MayRaise() {
-		return wire.Errorf(wire.PreconditionFailed, "%s needs level 3 of the realm; upgrade all servers, and run perdure realm upgrade", what)
-	}
+// RaiseVersion prepares the topology for an entry of version 2. It must come after all other checks of an operation.
+func (e *Editor) RaiseVersion() {
 	if !e.Raised() {
 		e.put(VersionKey, encode(versionFields(new(int64(Version)))))
 	}
-	return nil
 }
 
 // FirstChanges returns the least that the first change of a topology stores.

@@ -92,7 +92,7 @@ class AsyncDurable:
         self.rules: Rules = {}  # in force, as of the last create or change
         self._transport = transport
         self._path = path(endpoint, "durables", name)
-        self._standard = False  # known from create, because servers of 0.3.0 do not say it in a receive
+        self._standard = False  # known from create, before the first receive says it
 
     async def create(
         self,

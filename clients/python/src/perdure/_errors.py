@@ -1,12 +1,9 @@
 """The two ways in which a call fails."""
 
 import logging
-import re
 from typing import Any
 
 log = logging.getLogger("perdure")
-
-_TOO_NEW = re.compile(r'^PUT \S+ has no parameter "rules"|^this path takes .*, not PATCH$')  # says release 0.3.0
 
 
 class Error(Exception):
@@ -64,13 +61,6 @@ def from_json(error: dict[str, Any]) -> Error:
     # That attempt has stored nothing. Transport.change knows whether an earlier one may have.
     if error["outcome"] != "not_done" and error["reason"] != "KEY_FORGOTTEN":
         return unknown(error["message"], error["retryable"])
-    # Release 0.3.0 gives an unknown path the reason of a missing key.
-    if error["reason"] == "NOT_FOUND" and error["message"].startswith('the API has no path "/v1/~/'):
-        return NotDoneError("UNSUPPORTED", "the server cannot get this name safely through a proxy; upgrade it")
-    if error["reason"] == "NOT_FOUND" and error["message"].startswith("the API has no path"):
-        return NotDoneError("NO_SUCH_PATH", error["message"])
-    if error["reason"] == "INVALID_ARGUMENT" and _TOO_NEW.search(error["message"]):
-        return NotDoneError("UNSUPPORTED", "the server can neither give a durable rules nor change one; upgrade it")
     refusal = NotDoneError(error["reason"], error["message"], error["retryable"])
     refusal.cause, refusal.durable = error.get("cause"), error.get("durable")
     return refusal

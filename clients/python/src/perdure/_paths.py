@@ -26,17 +26,3 @@ def route(*names: str) -> str:
 def path(endpoint: str, *names: str) -> str:
     """Returns a path below an endpoint."""
     return route("endpoints", endpoint, *names)
-
-
-def plain_form(safe: str) -> str | None:
-    """Returns the usual form of a path below /v1/~/, which servers of 0.3.0 need. There is none if a proxy that
-    decodes slashes and resolves dots would lead it to another object."""
-    if not safe.startswith("/v1/~/"):
-        return None
-    rest = safe.removeprefix("/v1/~/")
-    parts = rest.split("/")
-    if parts[2::2] == ["maps", "keys"] and len(parts) == 6:
-        parts[5:] = parts[5].split("~2F")
-    if any(part in ("", "~", ".", "..") or "~2F" in part for part in parts):
-        return None
-    return "/v1/" + rest.replace("~", "%")

@@ -18,7 +18,6 @@ from ._errors import Error, NotDoneError, foreign, from_json, log, of_proxy, unk
 from ._host import Answer, Attempt, Host, Server, basic, is_loopback
 from ._join import MIN_TIMEOUT, Joiner, WithdrawnError
 from ._message import Json, dumps, duration
-from ._paths import plain_form
 from ._places import Places, Target, target_of
 from ._sites import HEADER, SURVEY_EVERY, Sites
 from ._threads import Dialer
@@ -226,9 +225,6 @@ class Transport:
                 error = e
             finally:
                 places.give(target)
-            if error.reason == "UNSUPPORTED" and (plain := plain_form(request.path)):
-                request.path = plain
-                continue
             failures += 1
             doubtful = not isinstance(error, NotDoneError)
             request.doubtful |= doubtful

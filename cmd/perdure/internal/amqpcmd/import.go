@@ -207,7 +207,7 @@ func limitsBytes(d amqp.Definition) bool {
 // judge tries definitions on a virtual host, which the import may have to create first.
 func (plan *importPlan) judge(ctx context.Context, c *client.Client, v realm.VirtualHost, all []amqp.Definition) ([]amqp.Verdict, error) {
 	if plan.Realm != nil && plan.Realm.Adds(v.Name) {
-		return amqp.PlanFirstImport(v, plan.Realm.level, all), nil
+		return amqp.PlanFirstImport(v, all), nil
 	}
 	return amqp.PlanImport(ctx, c, v, all)
 }
@@ -229,8 +229,6 @@ func omission(vhost string, d amqp.Definition, v amqp.Verdict) rabbit.Omission {
 	why := strings.Replace(v.Refusal, fmt.Sprintf(" for %s '%s' in vhost '%s'", d.Kind, d.Name, vhost), "", 1)
 	o := rabbit.Omission{VHost: vhost, Kind: d.Kind, Name: nameOf(d), Why: why, Do: "change it in the file and in your programs, and import the file again"}
 	switch {
-	case v.Refusal == amqp.LevelTooLow:
-		o.Do = "run perdure realm upgrade, and import the file again"
 	case d.Kind == "binding":
 		o.Do = "import the file again when both exist, or correct the binding"
 	case d.Kind == "queue" && d.Type == "stream":
@@ -280,10 +278,7 @@ func (plan *importPlan) incomplete() error {
 	}
 	var kinds []string
 	for _, o := range omitted {
-		awaitsLevel := o.Why == amqp.LevelTooLow || o.Why == rabbit.PatternsTooEarly
-		if !awaitsLevel || plan.steps() > 0 { // scripts repeat an earlier import, also amid an upgrade
-			kinds = append(kinds, o.Kind)
-		}
+		kinds = append(kinds, o.Kind)
 	}
 	if len(kinds) > 0 {
 		return cli.Incomplete("the import leaves out what changes the flow of messages or the rights of users", append([]string{counted(kinds)}, plan.waiting...))

@@ -18,15 +18,12 @@ const (
 	importAuthor = "perdure amqp import"
 	// bodiesLevel is the level from which a queue's limit of bytes counts only bodies.
 	bodiesLevel = 5
-	// digestLevel is the level from which servers accept RabbitMQ's hashes.
-	digestLevel = 3
 )
 
 // realmPlan is what an import with --users adds to the realm. A nil plan adds nothing.
 type realmPlan struct {
 	rabbit.Access
 
-	level    uint32
 	document []byte // nil if the definition stays
 	revision uint64 // that document replaces
 }
@@ -52,11 +49,7 @@ func (plan *importPlan) planRealm(ctx context.Context, c *client.Client, b *rabb
 	if err != nil {
 		return nil, err
 	}
-	status, err := c.Admin().Status(ctx)
-	if err != nil {
-		return nil, err
-	}
-	rp := &realmPlan{level: status.Level, revision: now.Revision}
+	rp := &realmPlan{revision: now.Revision}
 	plan.Realm = rp
 	if err := rp.add(r, b.Hosts, logins, hashes); err != nil {
 		return nil, err
@@ -109,11 +102,7 @@ func (rp *realmPlan) extend(ctx context.Context, c *client.Client, present []byt
 
 // add plans the virtual hosts and the users of a file.
 func (rp *realmPlan) add(r *realm.Realm, hosts []*rabbit.Host, logins *rabbit.Logins, hashes map[string]string) error {
-	rp.Access = rabbit.PlanAccess(r, rp.level, hosts, logins, hashes)
-	if rp.level < digestLevel && slices.ContainsFunc(rp.Changes, func(s rabbit.Step) bool { return s.Login != nil && s.Login.HasDigest() }) {
-		return cli.Failuref("INVALID_ARGUMENT",
-			"nothing was changed: RabbitMQ's hashes of passwords need level %d; upgrade all servers, and run perdure realm upgrade", digestLevel)
-	}
+	rp.Access = rabbit.PlanAccess(r, hosts, logins, hashes)
 	return nil
 }
 

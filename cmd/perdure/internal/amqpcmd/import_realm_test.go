@@ -9,18 +9,16 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-func TestPasswordsNeedSecurityAndHashesTheirLevel(t *testing.T) {
+func TestPasswordsNeedSecurity(t *testing.T) {
 	const hashed, plain = `"password_hash":"wEaKRxjVH9voUOzEUVi06R6FLF3pa5OpYHL0Yng2eyUzO0sO"`, `"password":"guest"`
 	for _, c := range []struct {
 		security  *realm.Security
-		level     uint32
 		key, want string
 	}{
-		{&realm.Security{}, 3, hashed, "1 moved, 0 left out"},
-		{&realm.Security{}, 2, hashed, "need level 3"},
-		{&realm.Security{}, 2, plain, "1 moved, 0 left out"},
-		{nil, 2, hashed, "0 moved, 1 left out"},
-		{nil, 3, plain, "0 moved, 1 left out"},
+		{&realm.Security{}, hashed, "1 moved, 0 left out"},
+		{&realm.Security{}, plain, "1 moved, 0 left out"},
+		{nil, hashed, "0 moved, 1 left out"},
+		{nil, plain, "0 moved, 1 left out"},
 	} {
 		file, err := rabbit.Read([]byte(`{"users":[{"name":"admin",`+c.key+`}]}`), "")
 		if err != nil {
@@ -30,7 +28,7 @@ func TestPasswordsNeedSecurityAndHashesTheirLevel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		rp := &realmPlan{level: c.level}
+		rp := &realmPlan{}
 		err = rp.add(&realm.Realm{Security: c.security}, nil, logins, nil)
 		got := fmt.Sprintf("%d moved, %d left out", len(rp.Changes), len(rp.Lacking))
 		if err != nil {

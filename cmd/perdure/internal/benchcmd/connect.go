@@ -125,7 +125,7 @@ func (t *benchTarget) refuseLoss(store string, setsKeys bool) error {
 func keyed(d client.DurableStatus) bool { return d.Type == "map" || d.Type == "last-value" }
 
 // dropsOldest reports whether a durable may have a limit at which it discards its oldest messages. A dynamic durable may
-// have rules of its own. Servers up to 0.3.0 tell no rules, so all templates count too.
+// have rules of its own.
 func (t *benchTarget) dropsOldest(s *realm.Store, d client.DurableStatus) (bool, error) {
 	if d.Dynamic && !keyed(d) {
 		r, err := t.rules(s.Name, d.Name)

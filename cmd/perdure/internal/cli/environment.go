@@ -21,7 +21,7 @@ const OwnEnvironment = "environment"
 const FromVariable = "from variable"
 
 // FromEnvironment sets the flags that are missing on the command line from their variables. An
-// empty variable counts as missing. It warns of a variable that had another meaning in release 0.2.0.
+// empty variable counts as missing.
 func (p *Program) FromEnvironment(cmd *cobra.Command) error {
 	if _, own := cmd.Annotations[OwnEnvironment]; own {
 		return nil
@@ -47,9 +47,6 @@ func (p *Program) FromEnvironment(cmd *cobra.Command) error {
 		}
 		if e != nil {
 			err = Usagef(cmd, "environment: %s: %s", name, badValue(f, value, e))
-		} else if changedMeaning(cmd, name, value) {
-			fmt.Fprintf(cmd.ErrOrStderr(), "perdure: warning: %s=%s sets --%s; if that is meant, give the flag instead, and otherwise unset the variable\n",
-				name, Cell(value), f.Name)
 		}
 	})
 	if err == nil {

@@ -19,8 +19,8 @@ func TestMeterFitsTheTerminal(t *testing.T) {
 		"importing [###########----------------------]  35%  350,000 of 1,000,000 lines, 41,200/s, 16s left",
 	}, {
 		reading{Step: Step{What: long, Done: 1 << 30, Total: 4 << 30}, rate: 10 << 20},
-		"checking ...mary.state [###----------]  25%  10.0 MiB/s, 5m08s left",
-		Shorten(long, 49) + " [########-------------------------]  25%  1.0 GiB of 4.0 GiB, 10.0 MiB/s, 5m08s left",
+		"checking ...mary.state [###----------]  25%  10 MiB/s, 5m08s left",
+		Shorten(long, 49) + " [########-------------------------]  25%  1.0 GiB of 4.0 GiB, 10 MiB/s, 5m08s left",
 	}, {
 		reading{Step: Step{What: "publishing", Done: 2750, Noun: "line"}, elapsed: 41 * time.Second, still: 12 * time.Second, rate: 3},
 		"| publishing  41s, 2,750 lines, no progress for 12s",

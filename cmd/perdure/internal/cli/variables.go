@@ -9,14 +9,13 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Up to release 0.3.0, a variable had only the name of its flag. So a new flag could capture a variable that
-// scripts set for another command. These flags keep their short variables. A later flag gets a variable
-// with the name of its command, and needs no code for that.
+// A variable with only the name of its flag lets a new flag capture a variable that scripts set for another command.
+// So only a fixed list of flags has short variables. Any other flag gets a variable with the name of its command.
 
 //go:embed short_variables.txt
 var shortVariables string
 
-// shortFlags has the commands of release 0.3.0, each with the flags that have short variables.
+// shortFlags has some commands, each with the flags that have short variables.
 var shortFlags = sync.OnceValue(func() map[string][]string {
 	all := map[string][]string{}
 	for line := range strings.Lines(shortVariables) {
@@ -26,32 +25,6 @@ var shortFlags = sync.OnceValue(func() map[string][]string {
 	}
 	return all
 })
-
-// changedVariables has, for a command, the variables that release 0.2.0 read only for other commands. It omits
-// settings with one meaning everywhere, such as PERDURE_CONNECT or PERDURE_YES, if the command was new.
-var changedVariables = map[string][]string{
-	"dev":           {"PERDURE_STANDBY"},
-	"events":        {"PERDURE_COUNT"},
-	"map ls":        {"PERDURE_COUNT"},
-	"realm can-i":   {"PERDURE_DURABLE"},
-	"realm history": {"PERDURE_COUNT"},
-	"site lost":     {"PERDURE_STORE"},
-	"site release":  {"PERDURE_CLUSTER"},
-	"site switch":   {"PERDURE_CLUSTER"},
-	"state diff":    {"PERDURE_COUNT"},
-	"state export":  {"PERDURE_MATCH"},
-	"store export":  {"PERDURE_MATCH"},
-	"sub":           {"PERDURE_EARLIEST", "PERDURE_FROM_ID", "PERDURE_FROM_TIME"},
-}
-
-// changedMeaning reports whether a variable with this value meant something else to a script for release 0.2.0.
-func changedMeaning(cmd *cobra.Command, name, value string) bool {
-	command := commandName(cmd)
-	if command == "sub" && name == "PERDURE_DURABLE" {
-		return strings.Contains(value, ",") // that was one name
-	}
-	return slices.Contains(changedVariables[command], name)
-}
 
 // commandName returns the words that select a command, such as "map ls".
 func commandName(cmd *cobra.Command) string {
@@ -86,7 +59,7 @@ func EnvName(cmd *cobra.Command, flag string) string {
 	return variable(command + " " + flag)
 }
 
-// shortVariable is EnvName for a flag of release 0.3.0. If the same flag has another meaning in another command,
+// shortVariable is EnvName for a flag of shortFlags. If the same flag has another meaning in another command,
 // the name contains a word of the command: a variable that is set for pub --connect must not affect bench, nor
 // one for server --data affect dev.
 func shortVariable(cmd *cobra.Command, flag string) string {

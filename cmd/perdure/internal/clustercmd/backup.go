@@ -32,8 +32,7 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 			"If a cluster has no leader, the command copies one of its services. If none of its services\n" +
 			"runs, the command omits the cluster. It reports both, and ends with 3.\n\n" +
 			"The command pauses links that form a cycle, while it copies their clusters. If it is\n" +
-			"killed, they continue within 30 seconds. With servers of release 0.3, repeat it with the same\n" +
-			"DIR, or resume the links in DIR/" + backup.PausedLinksFile + ".",
+			"killed, they continue within 30 seconds.",
 		Example: "  perdure backup /backups/2026-11-22\n" +
 			"  perdure backup /backups/2026-11-22 -o json\n" +
 			"  perdure backup s3://acme-backups/perdure --keep-last 14",

@@ -27,8 +27,7 @@ func DeleteCommand(p *cli.Program) *cobra.Command {
 			"realm core and perdure server drain. The command deletes no files. If the server starts again, it\n" +
 			"joins the realm as a new one.\n\n" +
 			"You may repeat the command: if the realm has no such server, it changes nothing and ends with 0.\n" +
-			"It then suggests a similar name, if the realm has one.\n\n" +
-			"The first removal raises the level of the realm, so all core servers need release 0.3 or later.",
+			"It then suggests a similar name, if the realm has one.",
 		Example: "  perdure server delete s1",
 		Args:    cli.OneArg("SERVER"),
 	}

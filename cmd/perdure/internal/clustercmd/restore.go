@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -48,9 +47,6 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if err := refuseCheckVariable(p, cmd); err != nil {
-			return err
-		}
 		servers, err := parsePairs(cmd, "--map-server", "server", splitPairs(*pairs))
 		if err == nil && !*check {
 			err = conn.Check(cmd)
@@ -97,17 +93,6 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		return printBackup(p, "restored", result, *output)
 	}
 	return cmd
-}
-
-// refuseCheckVariable returns an error if PERDURE_CHECK might mean --check. Release 0.2.0 ignored the variable
-// and restored, and 0.3.0 only checked. A wrong guess would restore by surprise, or end with 0 and no data.
-func refuseCheckVariable(p *cli.Program, cmd *cobra.Command) error {
-	value := p.Variable("PERDURE_CHECK")
-	if on, err := strconv.ParseBool(value); value == "" || err == nil && !on || cmd.Flags().Changed("check") {
-		return nil
-	}
-	return cli.Usagef(cmd, "nothing was done: PERDURE_CHECK=%s is in the environment, and may be meant for another command; "+
-		"give --check to only check the backup, or --check=false to restore it", cli.Cell(value))
 }
 
 // printChecked prints the result of --check.

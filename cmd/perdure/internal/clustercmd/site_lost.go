@@ -49,9 +49,6 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 		var found SiteRecovery
 		err := format.print(p, func(w *portable.Writer) (err error) {
 			report, err = c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
-				if err := q.check(l); err != nil {
-					return err
-				}
 				found.count(l)
 				r := &portable.Record{Store: l.Store, Durables: l.Durables, ID: l.ID, Stamp: l.Stamp, Message: l.Message}
 				if l.Recoverable {
@@ -217,7 +214,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		r := &SiteRecovery{DryRun: *dryRun, Stores: []*StoreRecovery{}, Definitions: q.definitions}
 		report, err := c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
 			r.count(l)
-			return q.check(l)
+			return nil
 		})
 		if err != nil {
 			return err

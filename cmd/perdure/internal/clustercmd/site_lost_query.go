@@ -11,7 +11,6 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
-	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -27,7 +26,6 @@ type lostQuery struct {
 	definitions *amqptool.Definitions // nil if none is lost
 	unread      error                 // why the topologies are not known
 
-	unjudged bool // check has seen a message whose age no leader has judged
 }
 
 // lostFlags declares the flags that select lost messages.
@@ -67,24 +65,9 @@ func (q *lostQuery) complete(ctx context.Context, c *client.Client) error {
 	return ctx.Err()
 }
 
-// check fails if a message is for a target that the operator has given up. Release 0.4.0 ignores that part of a query.
-func (q *lostQuery) check(l *client.LostMessage) error {
-	q.unjudged = q.unjudged || l.Recoverable && !l.Deleted && l.Born == 0 && !q.Expired
-	for _, name := range q.without {
-		if slices.Contains(l.Durables, name) || slices.Contains(l.Links, name) || slices.ContainsFunc(l.Durables, queuename.Of(name)) {
-			return cli.Failuref("UNSUPPORTED", "--without %s has no effect in store %s; it needs that store in the definition, and servers after release 0.4.0",
-				cli.ShellQuote(name), cli.Cell(l.Store))
-		}
-	}
-	return nil
-}
-
 // notes returns those of a report, and what the command has found itself.
 func (q *lostQuery) notes(report *client.LostReport) []string {
 	notes := report.Notes
-	if q.unjudged {
-		notes = append(notes, "the limits and times to live of some messages are not checked; if servers run release 0.4.0, upgrade them before you recover")
-	}
 	if q.unread != nil {
 		notes = append(notes, "lost and temporary AMQP queues are not known: "+cli.Describe(q.unread).Message)
 	}
@@ -114,8 +97,7 @@ func (q *lostQuery) printDefinitions(ctx context.Context, p *cli.Program, c *cli
 		return err
 	}
 	if len(d.VHosts) == 0 {
-		return cli.Failuref("NOT_FOUND", "the server has found no queues or exchanges of cluster %s in the old site's files; "+
-			"if it runs release 0.4.0, upgrade it first", cli.Cell(q.Cluster))
+		return cli.Failuref("NOT_FOUND", "the server has found no queues or exchanges of cluster %s in the old site's files", cli.Cell(q.Cluster))
 	}
 	if err := p.WriteJSON(p.Stdout, d); err != nil {
 		return err

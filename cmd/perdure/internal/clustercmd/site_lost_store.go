@@ -56,7 +56,7 @@ func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQu
 				s.Store, cli.CountOf(s.Unwanted, "message"), strings.Join(s.Missing, ", ")))
 		}
 		if s.NoRoom > 0 {
-			left = append(left, fmt.Sprintf("store %s has no room for %s in %s; make room (below level 3, also stop its publishers), "+
+			left = append(left, fmt.Sprintf("store %s has no room for %s in %s; make room, "+
 				"and repeat the command, or give them up with --store %[1]s --without NAME",
 				s.Store, cli.CountOf(s.NoRoom, "message"), strings.Join(s.Full, ", ")))
 		}

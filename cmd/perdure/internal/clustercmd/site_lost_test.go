@@ -12,23 +12,6 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-// Release 0.4.0 ignores the targets of a query, and gives no message an age.
-func TestLostQueryNoticesOldServers(t *testing.T) {
-	q := &lostQuery{without: []string{"latest"}}
-	if err := q.check(&client.LostMessage{Recoverable: true, Born: 1, Durables: []string{"orders"}}); err != nil || q.unjudged {
-		t.Errorf("a message of a new server: %v, unjudged: %v", err, q.unjudged)
-	}
-	for _, l := range []*client.LostMessage{{Durables: []string{"latest"}}, {Links: []string{"latest"}}} {
-		l.Recoverable = true
-		if q.check(l) == nil {
-			t.Errorf("%+v would be stored", l)
-		}
-	}
-	if notes := strings.Join(q.notes(&client.LostReport{}), "\n"); !strings.Contains(notes, "upgrade them") {
-		t.Errorf("the notes are %q", notes)
-	}
-}
-
 // unevenStores have lost one message each. Their names say how they take it.
 type unevenStores struct{ t *testing.T }
 

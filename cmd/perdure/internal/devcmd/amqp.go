@@ -107,23 +107,6 @@ func withVirtualHost(f *realmcmd.File) (*realmcmd.File, error) {
 	return nil, errors.Join(fmt.Errorf("%s: cannot add a virtual host; %s", f.Name, advice), problem)
 }
 
-// amqpLevel is the level that a virtual host needs.
-const amqpLevel = 2
-
-// raiseForAMQP gives the servers of an earlier release's dev the level that a virtual host needs.
-func (d *dev) raiseForAMQP(ctx context.Context, c *client.Client) {
-	if r, err := cli.Definition(ctx, c, 0, "the present definition"); err != nil || len(r.VirtualHosts) > 0 {
-		return
-	}
-	if s, err := c.Admin().Status(ctx); err == nil && s.Level >= amqpLevel {
-		return // a higher level would close the way back for nothing
-	}
-	raised, _ := c.Admin().RaiseLevels(ctx) // the next definition says if a level is too low
-	if slices.ContainsFunc(raised, func(r client.Raised) bool { return r.Before < r.Level }) {
-		d.say("--amqp has upgraded the realm, so earlier releases cannot open %s any more", d.dir)
-	}
-}
-
 // addVirtualHost adds the virtual host / to the present definition, unless that has one.
 func addVirtualHost(ctx context.Context, c *client.Client) error {
 	now, err := c.Admin().GetRealm(ctx, 0)

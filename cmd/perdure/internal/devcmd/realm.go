@@ -84,9 +84,6 @@ func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm
 			return nil, err
 		}
 	}
-	if d.amqp {
-		d.raiseForAMQP(ctx, c)
-	}
 	if given == nil {
 		if err := applyDefault(ctx, c, document); err != nil {
 			return nil, fmt.Errorf("apply the default realm: %w", err)

@@ -414,7 +414,7 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 }
 
 // checkWanted is for letters that are published to an endpoint. It refuses if the store would keep none, and warns
-// if it may not keep all: a server of 0.3.0 deletes the letters that no durable wants.
+// if some may stay.
 func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint string) error {
 	r, err := definition(ctx, a)
 	if err != nil {
@@ -452,8 +452,7 @@ func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint 
 		return cli.Failuref("INVALID_ARGUMENT", "store %s has no durable and no retention, so it would delete the dead letters; nothing was sent. "+
 			"Create a durable first, or use perdure deadletter purge", e.Store)
 	}
-	fmt.Fprintf(p.Stderr, "perdure: warning: no durable of store %s wants every message; "+
-		"dead letters that none wants stay, but a server of 0.3.0 or earlier deletes them\n", cli.Cell(e.Store))
+	fmt.Fprintf(p.Stderr, "perdure: warning: no durable of store %s wants every message; dead letters that none wants stay\n", cli.Cell(e.Store))
 	return nil
 }
 

@@ -140,7 +140,7 @@ func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, na
 	view := durableView(d)
 	view.OwnRules = ruleSetOf(d.OwnRules)
 	var rules []field
-	if r, err := rulesOf(ctx, a, d); err != nil {
+	if r, err := rulesOf(d); err != nil {
 		rules = []field{{"rules", "unknown: " + cli.Describe(err).Message}}
 	} else {
 		rules, view.Rules = ruleFields(r), map[string]any{}

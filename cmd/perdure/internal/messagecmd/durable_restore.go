@@ -122,9 +122,6 @@ func (r *refill) find(ctx context.Context) (err error) {
 		return cli.Failuref("INVALID_ARGUMENT", "durable %s has the type %s, so old values would replace newer ones; "+
 			"choose the values with perdure state export, and publish them with perdure store import", cli.Cell(r.result.Durable), r.durable.Type)
 	}
-	if err := r.refuseOldServers(ctx); err != nil {
-		return err
-	}
 	r.endpoint, _, err = endpointOf(ctx, r.client, []string{r.result.Store, r.durable.Name})
 	return err
 }
@@ -133,22 +130,6 @@ func (r *refill) find(ctx context.Context) (err error) {
 func (r *refill) discards() bool {
 	rules := r.durable.Rules
 	return (rules.MessageLimit > 0 || rules.ByteLimit > 0) && rules.Discard != client.DiscardRefuse
-}
-
-// onlyAdds is store.LevelOnlyAdds. A server that knows this level discards nothing in a recovery, also at a lower one.
-const onlyAdds = 3
-
-// refuseOldServers returns an error if a server may make room by discarding newer messages, as those of release 0.4.0 do.
-func (r *refill) refuseOldServers(ctx context.Context) error {
-	if !r.discards() {
-		return nil
-	}
-	status, err := r.client.Admin().Status(ctx)
-	if err != nil || status.NewestLevel >= onlyAdds {
-		return err
-	}
-	return cli.Failuref("UNSUPPORTED", "nothing was changed: servers up to release 0.4.0 would discard messages at the limit of %s; "+
-		"upgrade all servers, or remove the limit", cli.Cell(r.result.Durable))
 }
 
 // command returns the command for the same copy. A series may have a newer one by then.
@@ -346,7 +327,7 @@ func (r *refill) print() error {
 	}
 	return cli.Incomplete("the restore is not complete", []string{
 		fmt.Sprintf("%s has no room for %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message")),
-		"raise the limit, let the consumers work or, below level 3, run perdure realm upgrade",
+		"raise the limit, or let the consumers work",
 		"backlogs of links and dead letters on their way take room too",
 		"continue with " + r.command(r.round),
 	})

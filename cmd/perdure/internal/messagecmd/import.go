@@ -51,7 +51,7 @@ func storeImportCommand(p *cli.Program) *cobra.Command {
 			"  perdure store import flights flights.csv --dry-run\n" +
 			"  perdure store import flights routes.csv --subject 'flights.{origin}.{destination}'\n" +
 			"  perdure store import flights - --format csv --session flights.import < flights.csv",
-		Args: cli.ArgsBetween(2, 3, "STORE and FILE"), // earlier releases need the cluster before them
+		Args: cli.ArgsBetween(2, 3, "STORE and FILE"), // the cluster may stand before them
 	}
 	var o importer.Options
 	conn := cli.ConnectionFlags(cmd)

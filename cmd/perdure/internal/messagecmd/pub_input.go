@@ -36,8 +36,39 @@ type pubInput struct {
 	verbatim   bool   // the body is a file, which may have any bytes
 
 	// each sets these:
-	encoding string // the original encoding of lines that were converted to UTF-8
-	odd      string // the first body that the user may not have meant, and why
+	head beginning // of the lines, as they were saved
+	odd  string    // the first body that the user may not have meant, and why
+}
+
+// beginning keeps the first two bytes that are written to it.
+type beginning []byte
+
+func (b *beginning) Write(p []byte) (int, error) {
+	if len(*b) < 2 {
+		*b = append(*b, p[:min(len(p), 2-len(*b))]...)
+	}
+	return len(p), nil
+}
+
+// liveText reads lines that may come one by one. The search for a byte order mark waits for three bytes, and would hold
+// back a first line such as "1". So it runs only if the first byte is not ASCII.
+type liveText struct {
+	saved *bufio.Reader
+	text  io.Reader // nil before the first byte
+}
+
+func (l *liveText) Read(p []byte) (int, error) {
+	if l.text == nil {
+		first, err := l.saved.Peek(1)
+		if err != nil {
+			return 0, err
+		}
+		l.text = l.saved
+		if first[0] >= utf8.RuneSelf {
+			l.text = usertext.NewReader(l.saved)
+		}
+	}
+	return l.text.Read(p)
 }
 
 // pubBodies returns the bodies that the arguments or --from-file give. Without any, the command reads lines.
@@ -103,13 +134,12 @@ func (in *pubInput) each(ctx context.Context, take func(int, *message.Message) e
 		}
 		return nil
 	}
-	text := usertext.NewReader(in.lines)
+	text := &liveText{saved: bufio.NewReader(io.TeeReader(in.lines, &in.head))}
 	next := nextLine(text)
 	if in.jsonl {
 		next = nextObject(text)
 	}
 	for line := range readAhead(ctx, next) {
-		in.encoding = text.Encoding() // known from the first line on, and constant
 		if ctx.Err() != nil {
 			break
 		}
@@ -140,7 +170,9 @@ func (in *pubInput) look(place string, body []byte) {
 	switch {
 	case in.odd != "", in.verbatim:
 	case !utf8.Valid(body):
-		in.odd = fmt.Sprintf("%s is not UTF-8 and was published as bytes; if it is text, %s", place, usertext.NotUTF8(body))
+		in.odd = fmt.Sprintf("%s is not UTF-8 and was published as bytes; if it is text, save the file as UTF-8", place)
+	case in.lines != nil && bytes.IndexByte(body, 0) >= 0:
+		in.odd = fmt.Sprintf("%s has a zero byte, and all lines were published as bytes; if they are text, save the file as UTF-8", place)
 	case in.lines != nil && bytes.IndexByte(body, '\r') >= 0:
 		in.odd = fmt.Sprintf("%s has carriage returns in it and was published as one message; "+
 			"if each ends a line, convert the text with: tr '\\r' '\\n'", place)
@@ -202,17 +234,17 @@ func nextLine(in io.Reader) func() pubLine {
 	return func() pubLine {
 		number++
 		if s.Scan() {
+			if number == 1 && bytes.IndexByte(s.Bytes(), 0) >= 0 { // such as an archive; later lines may have any bytes
+				return pubLine{number: number, err: cli.Failuref("INVALID_ARGUMENT", "%w", usertext.ErrNotText)}
+			}
 			return pubLine{number: number, message: &message.Message{Body: bytes.Clone(s.Bytes())}}
 		}
 		err := s.Err()
-		kind := new(usertext.KindError)
 		switch {
 		case err == nil:
 			err = io.EOF
 		case errors.Is(err, bufio.ErrTooLong):
 			err = cli.Failuref("MESSAGE_TOO_LARGE", "the line is longer than %d bytes, the largest message", message.HardMaxMessageSize)
-		case errors.As(err, &kind):
-			err = cli.Failuref("INVALID_ARGUMENT", "%w", err)
 		}
 		return pubLine{number: number, err: err}
 	}

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/spf13/cobra"
 
@@ -23,7 +24,8 @@ func TestPubReadsTextAsItIsSaved(t *testing.T) {
 		{"\ufeffone\r\r\n\n\r\ntwo", false, []string{"{}one", "{}", "{}", "{}two"}, ""},
 		{"\xff\xfeo\x00n\x00e\x00\r\x00\n\x00\x1a \n\x00", false, []string{"{}one", "{}\u201a"}, ""},
 		{"PID|1\rPV1|2\nnext\n", false, []string{"{}PID|1\rPV1|2", "{}next"}, "stdin:1 has carriage returns"},
-		{"one\nGr\xfc\xdfe\n", false, []string{"{}one", "{}Gr\xfc\xdfe"}, "stdin:2 is not UTF-8 and was published as bytes; if it is text, it seems to be Windows-1252"},
+		{"one\nGr\xfc\xdfe\n", false, []string{"{}one", "{}Gr\xfc\xdfe"}, "stdin:2 is not UTF-8 and was published as bytes; if it is text, save the file as UTF-8"},
+		{"\x1f\x04\n\x00", false, []string{"{}\x1f\x04", "{}\x00"}, "stdin:2 has a zero byte"},
 		{"\ufeff{\"a\":1}\r\n\r\n{\"a\":\"x\"}", true, []string{`{"a":1}`, `{"a":"x"}`}, ""},
 	} {
 		in := &pubInput{name: "stdin", lines: strings.NewReader(tc.text), jsonl: tc.jsonl}
@@ -38,6 +40,22 @@ func TestPubReadsTextAsItIsSaved(t *testing.T) {
 	}
 }
 
+// A writer may wait for the effect of its first line before it writes the next.
+func TestPubTakesAShortFirstLineAtOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lines, writer := io.Pipe()
+		go func() { _, _ = writer.Write([]byte("1\n")) }()
+		in, taken := &pubInput{name: "stdin", lines: lines}, 0
+		err := in.each(t.Context(), func(int, *message.Message) error {
+			taken++
+			return writer.Close()
+		})
+		if err != nil || taken != 1 {
+			t.Errorf("%d lines: %v", taken, err)
+		}
+	})
+}
+
 func TestPubNamesTheLineAndTheRemedy(t *testing.T) {
 	for text, want := range map[string]string{
 		"\n{\"id\":18446744073709551615}\n": "stdin:2: at column 7, in \"id\": ",
@@ -45,7 +63,7 @@ func TestPubNamesTheLineAndTheRemedy(t *testing.T) {
 		"{\n  \"a\": 1\n}\n":                "jq -c '.'",
 		`{"_id":{"$oid":"65f0"}}`:           "to publish each line as a body, leave out --jsonl",
 		"gate,wait\n":                       "without --jsonl each line is published as text",
-		"PK\x03\x04\x14\x00\x08\x00":        "workbook",
+		"PK\x03\x04\x14\x00\x08\x00":        "stdin:1: not UTF-8 text",
 		"{\"id\":1,\"stamp\":\"\",\"count\":0,\"fields\":{},\"headers\":{},\"body\":\"\"}": "publish it with perdure store import",
 	} {
 		in := &pubInput{name: "stdin", lines: strings.NewReader(text), jsonl: true}

@@ -197,8 +197,8 @@ func (in *pubInput) rest(endpoint string, g *cli.Progress) string {
 	if in.file != nil {
 		file = cli.ShellQuote(in.name)
 	}
-	if in.encoding != "" {
-		return fmt.Sprintf("iconv -f %s -t UTF-8 %s | %s | %s%s", in.encoding, file, linesLeft(g), pub, in.flags)
+	if mark := string(in.head); mark == "\xff\xfe" || mark == "\xfe\xff" {
+		return fmt.Sprintf("iconv -f UTF-16 -t UTF-8 %s | %s | %s%s", file, linesLeft(g), pub, in.flags)
 	}
 	return fmt.Sprintf("%s %s | %s%s", linesLeft(g), file, pub, in.flags)
 }

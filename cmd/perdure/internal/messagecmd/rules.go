@@ -1,7 +1,7 @@
 package messagecmd
 
 import (
-	"context"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -16,23 +16,13 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// rulesOf returns the rules in force for a durable. For a server of an earlier release, it reads the definition.
-func rulesOf(ctx context.Context, a *client.Admin, d *client.DurableInfo) (*realm.Rules, error) {
-	if d.RulesText != "" {
-		rules, err := realm.ParseRules(d.RulesText)
-		if err != nil {
-			return nil, fmt.Errorf("the server runs a later version: %w", err)
-		}
-		return &rules, nil
-	}
-	r, err := definition(ctx, a)
+// rulesOf returns the rules in force for a durable.
+func rulesOf(d *client.DurableInfo) (*realm.Rules, error) {
+	rules, err := realm.ParseRules(cmp.Or(d.RulesText, "{}"))
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("the server runs a later version: %w", err)
 	}
-	if rules := r.RulesOf(d.Store, d.Name, d.Dynamic, d.Template); rules != nil {
-		return rules, nil
-	}
-	return nil, fmt.Errorf("the definition that the server has does not list durable %s", d.Name)
+	return &rules, nil
 }
 
 func ruleFields(r *realm.Rules) (list []field) {

@@ -228,7 +228,7 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 			continue
 		}
 		if d, err := c.Admin().Durable(ctx, l.Store(), l.Durable()); err == nil {
-			rules, _ := rulesOf(ctx, c.Admin(), d) // nil after an error
+			rules, _ := rulesOf(d) // nil after an error
 			l.held = newHolding(o, rules)
 		}
 		w = interruptible{ctx, p.Stdout}

@@ -58,7 +58,7 @@ func (o *subOptions) openLevels(ctx context.Context, p *cli.Program, c *client.C
 		return levels{{Subscription: s, note: "perdure: ", takesTurns: o.standby || o.group != "", stoodBy: !s.Active()}}, nil
 	}
 	missing := errors.Is(err, client.ErrNoSuchDurable) || errors.Is(err, client.ErrPermissionDenied) || errors.Is(err, client.ErrInvalidName)
-	if len(names) == 1 || !missing || errors.Is(err, client.ErrUnsupported) {
+	if len(names) == 1 || !missing {
 		return nil, err
 	}
 	return o.openEach(ctx, p, c, endpoint, names)

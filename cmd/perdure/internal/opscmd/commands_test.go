@@ -50,15 +50,6 @@ func TestHelpNamesTheComponents(t *testing.T) {
 	}
 }
 
-func TestServerOfAnEarlierVersion(t *testing.T) {
-	address := admit(t, func(*ward) {}) // patients have neither call
-	for _, args := range [][]string{{"events"}, {"events", "--follow"}, {"log", "level", "debug"}} {
-		if _, err := execute(t, append(args, "--connect", address)...); err == nil || !strings.Contains(err.Error(), "runs an earlier version") {
-			t.Errorf("%v: %v", args, err)
-		}
-	}
-}
-
 func TestEventLinesFitTheTerminal(t *testing.T) {
 	e := client.RealmEvent{
 		Time: time.Now(), Server: "perdure-0", Also: []string{"perdure-1", "perdure-2"}, Severity: "warning", Kind: "cluster-suspended",

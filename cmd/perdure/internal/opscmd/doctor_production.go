@@ -53,7 +53,7 @@ func (r *report) production(definition *realm.Realm, s *client.Status, backsUp b
 			}
 		}
 	}
-	created, unread := subscribed(s, stores, virtual)
+	created, unread := subscribed(s, virtual)
 	created = slices.DeleteFunc(created, func(name string) bool { return ordered[name] })
 	r.lacking("store", "no limit, and can fill the disk", "set byte_limit", unlimited)
 	r.lacking("durable", "no max_deliveries, so a message that always fails is delivered for ever",
@@ -136,16 +136,14 @@ func (r *report) virtualHosts(hosts []realm.VirtualHost, s *client.Status) {
 
 // subscribed looks at the standard and shared durables that exist outside virtual hosts. It returns those that subscribers have
 // created without max_deliveries, and those without a subscriber.
-func subscribed(s *client.Status, stores map[string]*realm.Store, virtual map[string]*realm.VirtualHost) (endless, unread []string) {
+func subscribed(s *client.Status, virtual map[string]*realm.VirtualHost) (endless, unread []string) {
 	for _, c := range s.Clusters {
 		for _, store := range c.Stores {
 			for _, d := range store.Durables {
 				if virtual[store.Name] != nil || d.Type != realm.Standard.String() && d.Type != realm.Shared.String() {
 					continue
 				}
-				// Earlier servers do not report the rule. So a durable counts only if no template can have given it the key.
-				limits := func(t realm.Template) bool { return t.Kind.String() == d.Type && t.MaxDeliveries != 0 }
-				if defined := stores[store.Name]; d.Dynamic && d.MaxDeliveries == 0 && defined != nil && !slices.ContainsFunc(defined.Templates, limits) {
+				if d.Dynamic && d.MaxDeliveries == 0 {
 					endless = append(endless, store.Name+"/"+d.Name)
 				}
 				if d.Subscribers == 0 && c.Leader != "" { // only the leader knows the subscribers

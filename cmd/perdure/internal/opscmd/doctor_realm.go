@@ -90,8 +90,6 @@ func (r *report) reach(s *client.Status, d client.Diagnosis) bool {
 		r.add("reach", note, d.Server, "if programs run on this machine, open the way to that address, or correct --advertise-client; relayed calls are slower",
 			"%s accepts no connection from this machine; another server relays the calls", d.Address)
 	case d.Problem == nil:
-	case d.Problem.Reason == "UNSUPPORTED":
-		r.add("versions", warning, d.Server, "finish the upgrade", "runs an earlier version, 0.1.0, so its machine is not checked")
 	case d.Problem.Reason == "PERMISSION_DENIED":
 		r.add("security", warning, d.Server, "run doctor as a user with the permission administer on all clusters", "the machine is not checked: permission denied")
 	case !needed(s, d.Server):
@@ -133,9 +131,6 @@ func (r *report) versions(answered []client.Diagnosis, own string) {
 	servers, versions := map[string][]string{}, map[string]bool{}
 	for _, d := range answered {
 		version := d.Report.Version
-		if version == "0.1.0-dev" {
-			version = "0.2.0" // it reports that, and 0.1.0 gives no report
-		}
 		build := cli.BuildText(version, d.Report.BuildRevision)
 		servers[build], versions[version] = append(servers[build], d.Server), true
 	}

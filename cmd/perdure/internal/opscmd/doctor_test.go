@@ -70,7 +70,6 @@ type patient struct {
 	realm   *ward
 	report  *perdurepb.DiagnoseResponse
 	ahead   time.Duration // of its clock
-	earlier bool          // its version has no Diagnose
 	refusal error
 	down    bool
 }
@@ -81,7 +80,6 @@ type ward struct {
 	s       [3]*patient
 	servers []*perdurepb.ServerStatus
 	cluster *perdurepb.ClusterStatus
-	warns   []string
 	finds   []*perdurepb.Finding
 	defines string // further keys of the cluster
 	section string // further keys of the realm
@@ -89,7 +87,7 @@ type ward struct {
 
 func (p *patient) Status(context.Context, *perdurepb.StatusRequest) (*perdurepb.StatusResponse, error) {
 	return &perdurepb.StatusResponse{
-		Server: p.report.Server, Realm: "r", Revision: 1, Warnings: p.realm.warns, Findings: p.realm.finds,
+		Server: p.report.Server, Realm: "r", Revision: 1, Findings: p.realm.finds,
 		Servers: p.realm.servers, Clusters: []*perdurepb.ClusterStatus{p.realm.cluster},
 	}, nil
 }
@@ -102,10 +100,7 @@ func (p *patient) GetRealm(context.Context, *perdurepb.GetRealmRequest) (*perdur
 	return &perdurepb.GetRealmResponse{Document: []byte(document)}, nil
 }
 
-func (p *patient) Diagnose(ctx context.Context, m *perdurepb.DiagnoseRequest) (*perdurepb.DiagnoseResponse, error) {
-	if p.earlier {
-		return p.UnimplementedAdminServer.Diagnose(ctx, m)
-	}
+func (p *patient) Diagnose(context.Context, *perdurepb.DiagnoseRequest) (*perdurepb.DiagnoseResponse, error) {
 	r := proto.CloneOf(p.report)
 	r.Received = time.Now().Add(p.ahead).UnixNano()
 	r.Answered = r.Received
@@ -168,12 +163,10 @@ func TestDoctorFindsEachFault(t *testing.T) {
 		"peers error s1: has no connection to s2 at there: no way": func(w *ward) { w.s[0].report.Peers[0].Outgoing, w.s[0].report.Peers[0].Problem = false, "no way" },
 		"ready warning s2: no leader":                              func(w *ward) { w.s[1].report.Unready = []string{"no leader"} },
 		"ready warning : cluster main: full":                       func(w *ward) { w.cluster.Problems = []string{"full"} },
-		"status warning : cluster main: letters stay":              func(w *ward) { w.cluster.Warnings = []string{"letters stay"} },
-		"status warning : messages are set aside":                  func(w *ward) { w.warns = []string{"messages are set aside"} },
+		"status warning : cluster main: letters stay":              func(w *ward) { w.cluster.Findings = []*perdurepb.Finding{{Text: "letters stay"}} },
+		"status warning : messages are set aside":                  func(w *ward) { w.finds = []*perdurepb.Finding{{Text: "messages are set aside"}} },
 		"versions warning : the servers differ":                    func(w *ward) { w.s[1].report.Version = "9" },
-		"versions warning : the servers differ: 0.2.0 on s2":       func(w *ward) { w.s[1].report.Version = "0.1.0-dev" },
 		"versions warning : the servers differ: 0.1.9 (abc) on s2": func(w *ward) { w.s[1].report.Version, w.s[1].report.BuildRevision = "0.1.9", "abc" },
-		"versions warning s2: runs an earlier version":             func(w *ward) { w.s[1].earlier = true },
 		"versions note : this command is":                          func(w *ward) { w.s[0].report.Version, w.s[1].report.Version, w.s[2].report.Version = "9", "9", "9" },
 		"quorum error : cluster main has no majority":              func(w *ward) { w.cluster.Services[0].State, w.cluster.Services[1].State = "fenced", "fenced" },
 		"defaults warning : the definition has 2 defaults":         func(w *ward) { w.old = true },
@@ -193,7 +186,7 @@ func TestDoctorFindsEachFault(t *testing.T) {
 		"certificates warning s1: a.crt expires":                   func(w *ward) { w.s[0].report.Certificates[0].Expires -= 3 * 86400 },
 		"certificates error s1: a.crt expired on 1970":             func(w *ward) { w.s[0].report.Certificates[0].Expires = 0 },
 		"clock warning : the clock of s2 is":                       func(w *ward) { w.s[1].ahead = time.Minute },
-		"clock warning : the clock of this machine is":             func(w *ward) { w.s[0].ahead = -time.Minute; w.s[1].earlier, w.s[2].earlier = true, true },
+		"clock warning : the clock of this machine is":             func(w *ward) { w.s[0].ahead, w.s[1].ahead, w.s[2].ahead = -time.Minute, -time.Minute, -time.Minute },
 		"fsync note s1: median 20ms":                               func(w *ward) { w.s[0].report.Fsyncs[0] = 20e6 },
 		"fsync warning s1: median 200ms":                           func(w *ward) { w.s[0].report.Fsyncs[0] = 200e6 },
 		"fsync error s1: cannot write to /data: broken":            func(w *ward) { w.s[0].report.DiskProblem = "broken" },
@@ -226,7 +219,7 @@ clusters:
 	r.production(definition, &client.Status{Clusters: []client.ClusterStatus{
 		{Leader: "s1", Stores: []client.StoreStatus{{Name: "s", Durables: []client.DurableStatus{
 			{Name: "any", Type: "shared", Subscribers: 1}, {Name: "five", Type: "shared"}, {Name: "m", Type: "map"},
-			{Name: "made", Type: "standard", Dynamic: true, Subscribers: 1}, {Name: "of-t", Type: "shared", Dynamic: true, Subscribers: 1},
+			{Name: "made", Type: "standard", Dynamic: true, Subscribers: 1}, {Name: "of-t", Type: "shared", Dynamic: true, MaxDeliveries: 5, Subscribers: 1},
 		}}}},
 		{Stores: []client.StoreStatus{{Name: "a", Durables: []client.DurableStatus{{Name: "unknown", Type: "shared"}}}}},
 	}}, false, nil)

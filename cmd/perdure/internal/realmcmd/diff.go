@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -157,7 +156,7 @@ func changesBetween(ctx context.Context, c *client.Client, from, to *side) ([]re
 		return realm.Diff(from.parsed, to.parsed), nil
 	}
 	history, err := c.Admin().RealmHistory(ctx, 0)
-	if err != nil && !errors.Is(err, client.ErrUnsupported) {
+	if err != nil {
 		return nil, err
 	}
 	if slices.ContainsFunc(history, func(r client.RealmRevision) bool {

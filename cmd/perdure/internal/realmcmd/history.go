@@ -2,7 +2,6 @@ package realmcmd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -67,21 +66,12 @@ func completeRevision(p *cli.Program) cobra.CompletionFunc {
 // before returns the revision before another one, or nil for the first revision.
 func before(ctx context.Context, c *client.Client, revision uint64) (*client.Realm, error) {
 	list, err := c.Admin().RealmHistory(ctx, 10) // somebody may apply another one just now
-	previous := revision - 1
-	if err == nil {
-		// Numbers have gaps after the realm group was formed again.
-		previous = 0
-		for _, r := range list {
-			if r.Revision < revision {
-				previous = r.Revision
-				break
-			}
-		}
-	} else if !errors.Is(err, client.ErrUnsupported) {
+	if err != nil {
 		return nil, err
 	}
-	if previous == 0 {
+	at := slices.IndexFunc(list, func(r client.RealmRevision) bool { return r.Revision < revision }) // numbers have gaps after the realm group was formed again
+	if at < 0 {
 		return nil, nil
 	}
-	return c.Admin().GetRealm(ctx, previous)
+	return c.Admin().GetRealm(ctx, list[at].Revision)
 }

@@ -28,8 +28,7 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 		Short: "Raise the realm to the newest level, and make its defaults safe",
 		Long: closesWayBack + "\n\n" +
 			"A level says which corrections of replicated behaviour are in force. A new realm begins at the newest one.\n" +
-			"After an upgrade, this command raises it everywhere, and ends a hold by perdure server --hold-level.\n" +
-			"All servers must run this release.\n\n" +
+			"After an upgrade, this command raises it everywhere. All servers must run this release.\n\n" +
 			"It then gives the safe default to each element of release 0.6, also in a restored backup: limits refuse,\n" +
 			"retentions keep their time, maps are independent, and failed messages are kept. If the old behaviour of\n" +
 			"an element is in use, it changes no default, and prints the line for either choice. It deletes no message\n" +

@@ -54,6 +54,5 @@ func causesSection() string {
 		"and `cause` in JSON, Python and the protocol.\n\n" +
 		"| cause | reason | means |\n|---|---|---|\n" + rows.String() +
 		"\nIf the cause is missing or unknown to your program, follow the reason. It is missing, for example, if the client had to repeat a\n" +
-		"transaction that a full store had refused, or if a recovery finds no room.\n" +
-		"Servers up to 0.5.0 send no cause; the Go client and the commands then derive it from the text.\n"
+		"transaction that a full store had refused, or if a recovery finds no room.\n"
 }

@@ -127,8 +127,8 @@ func TestRepeat(t *testing.T) {
 		if match(t, "JSON", text, `\A\{"time":"[^"]+","error":\{"reason":"TIMEOUT".*\n.*"leader":"s2".*north.*south.*\n.*"error".*\n\z`); err == nil {
 			t.Error("the last question has failed, and the command has not")
 		}
-		if _, err = top(cli.FormatTable, client.ErrUnsupported, nil, nil, nil); !errors.Is(err, client.ErrUnsupported) || !strings.Contains(err.Error(), "too old") {
-			t.Errorf("older servers: %v", err)
+		if _, err = top(cli.FormatTable, client.ErrUnsupported, nil, nil, nil); !errors.Is(err, client.ErrUnsupported) {
+			t.Errorf("a lasting error: %v", err)
 		}
 	})
 }

@@ -3,7 +3,6 @@ package topcmd
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"slices"
 	"strings"
@@ -157,8 +156,6 @@ func writeSample(w io.Writer, b *board, failed error, now time.Time) error {
 // lasting returns the error that ends the command, or nil if a later question may get an answer.
 func lasting(err error) error {
 	switch {
-	case errors.Is(err, client.ErrUnsupported):
-		return fmt.Errorf("the servers are too old for perdure top; upgrade them, or use perdure status --watch: %w", err)
 	case errors.Is(err, client.ErrUnavailable), errors.Is(err, context.DeadlineExceeded), cli.Describe(err).Retryable:
 		return nil
 	}

@@ -68,7 +68,6 @@ func (h *Host) change(do Operation) error {
 func (h *Host) Draft() (e *topology.Editor, err error) {
 	err = h.Read(func(t *topology.Topology) error {
 		e = t.Clone().Edit(h.Self(), h.NewID)
-		e.MayDowngrade = h.mayGoBack()
 		return nil
 	})
 	return e, err
@@ -126,7 +125,7 @@ func (h *Host) step(requests []*request) (int, error) {
 				h.joinWaitlist()
 				return 0, nil
 			}
-			// A gateway of release 0.4.0 notices the rise by the loss of its head. So an empty map first gets one.
+			// Other gateways notice the rise by the loss of the head. So an empty map first gets one.
 			early := version.Revision == 0 && topology.Raised(changes[topology.VersionKey])
 			if early {
 				changes = topology.FirstChanges()
@@ -165,7 +164,6 @@ func (h *Host) plan(requests []*request) (n int, changes topology.Changes, versi
 	defer v.Unlock()
 	e := v.Edit(h.Self(), h.NewID)
 	e.Abandons = h.Stopping != nil && h.Stopping()
-	e.MayDowngrade = h.mayGoBack()
 	for ; n < len(requests) && !e.Full(); n++ {
 		requests[n].err = requests[n].do(e)
 	}

@@ -17,8 +17,8 @@ import (
 // While the list is not empty, each gateway joins it before a change, and waits for the gateways ahead. The transaction of the change deletes the key.
 // For example, gateway B loses against A, and joins. A sees that, and joins behind B. B commits all its waiting operations, and then A commits its own.
 //
-// The list only decides when a gateway tries. The condition on the head still decides whether it succeeds. So a gateway may pass a dead one,
-// and release 0.4.0 may ignore these keys, as it does each key without a slash in second place. Gateways that do not compete write no such key.
+// The list only decides when a gateway tries. The condition on the head still decides whether it succeeds. So a gateway may pass a dead one.
+// Gateways that do not compete write no such key.
 
 const (
 	// waitingTTL removes the key of a dead gateway.

@@ -12,8 +12,6 @@ import (
 
 var (
 	errTooManyCopies = errors.New("its copies take more than 32 MiB")
-	errNoRoute       = errors.New("it has no route, and must not be dropped; bind a queue to its dead letter exchange, " +
-		"and run perdure realm upgrade, so that such dead letters wait without tries")
 )
 
 // movePlan says where a letter goes. Without copies and buffers, the letter is dropped.
@@ -81,11 +79,11 @@ func (w *deadLetterWorker) move(letters []*deadLetter) error {
 		switch refusing := RefusingQueue(err); {
 		case err == nil, w.concernsAll(err):
 			return err
-		case refusing != "" && !w.full[refusing] && (w.usesBuffers() || len(letters) == 1):
+		case refusing != "" && !w.full[refusing]:
 			w.full[refusing] = true
 		case len(letters) > 1:
 			return w.moveHalves(letters)
-		case !diverted && w.usesBuffers() && !errors.Is(err, client.ErrConflict):
+		case !diverted && !errors.Is(err, client.ErrConflict):
 			diverted = true
 			for _, id := range plans[0].routed.Queues {
 				w.full[id] = true
@@ -125,18 +123,7 @@ func (w *deadLetterWorker) plans(letters []*deadLetter) (plans []movePlan, ok bo
 	if budget.Exceeded() && len(letters) > 1 {
 		return nil, false
 	}
-	return slices.DeleteFunc(plans, func(p movePlan) bool {
-		switch {
-		case len(p.buffers) == 0 || p.buffer != nil || w.usesBuffers():
-		case budget.Exceeded():
-			w.giveBack(p.deadLetter, errCostlyRoute)
-		case p.routed.Len() == 0:
-			w.giveBack(p.deadLetter, errNoRoute)
-		default:
-			w.giveBack(p.deadLetter, client.ErrStoreFull)
-		}
-		return p.done || p.stays
-	}), true
+	return slices.DeleteFunc(plans, func(p movePlan) bool { return p.done || p.stays }), true
 }
 
 // concernsAll reports whether any other letter would have met an error too.
@@ -152,10 +139,7 @@ func (w *deadLetterWorker) concernsAll(err error) bool {
 // commitMoves stores the copies of letters and acknowledges the letters in one transaction, so each moves exactly once.
 // For the gateway's own client, the reserve has no bound: letters count for byte_limit, and must not wait for each other's room.
 func (w *deadLetterWorker) commitMoves(plans []movePlan) error {
-	tx, size := w.c.Tx().NoWait().MustBeWanted().Fenced(w.fence), 0
-	if w.usesBuffers() {
-		tx.UseReserve()
-	}
+	tx, size := w.c.Tx().NoWait().MustBeWanted().Fenced(w.fence).UseReserve(), 0
 	for _, p := range plans {
 		buffers, err := w.ownBuffers(p)
 		if err == nil && len(p.routed.Delayers) > 0 {

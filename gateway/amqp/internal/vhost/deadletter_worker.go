@@ -21,8 +21,6 @@ import (
 //
 // For example, letters 1 and 2 go to the queues parked and audit, and parked is full. audit gets both at once. The buffer for parked has 1 and 2,
 // and letter 3 joins them, even if parked has got room meanwhile. The worker then gives parked 1, 2 and 3, as far as they fit.
-//
-// A gateway of release 0.4.0 knows no buffers. So while that release may return, the worker gives back a letter that needs one, and it comes again later.
 
 const (
 	// lettersAtOnce and letterBytes bound the new letters of one transaction.
@@ -105,8 +103,6 @@ func (w *deadLetterWorker) begin(fence client.Fence) {
 	w.fence, w.scanAt = fence, time.Time{}
 	w.buffers, w.own, w.retrySets = map[string]*openBuffer{}, map[deadletter.Buffer]*openBuffer{}, map[retryKey]*retrySet{}
 }
-
-func (w *deadLetterWorker) usesBuffers() bool { return !w.mayGoBack() }
 
 // round moves the new letters, and then some of the waiting ones. After an error, the next round continues in the same order.
 func (w *deadLetterWorker) round() error {

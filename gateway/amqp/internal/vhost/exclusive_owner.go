@@ -85,13 +85,6 @@ func (h *Host) pingOwner(taken topology.ExclusiveConflict) (isOpen func(asked in
 	if owner.Gateway == h.Self() {
 		return func(int64) bool { return h.IsOpen(owner.Connection) }, nil
 	}
-	var gateway *topology.Gateway
-	h.View(func(t *topology.Topology) { gateway = t.Gateway(owner.Gateway) })
-	if gateway != nil && !gateway.Answers { // of release 0.4.0; the group notices its death only after a while
-		return func(int64) bool {
-			return slices.ContainsFunc(h.members(), func(m client.Member) bool { return m.Descriptor == owner.Gateway && m.Connected })
-		}, nil
-	}
 	var question int64
 	err = h.change(func(e *topology.Editor) error {
 		question = e.Ask(taken.Key)

@@ -35,8 +35,6 @@ type Options struct {
 	Stopping func() bool
 	// Unrouted, if set, learns of each delayed message that is dropped, because it is due and has no route. It must not block.
 	Unrouted func(exchange, key string)
-	// Level, if set, returns the level of the realm. It must not block.
-	Level func() uint32
 	// ShortOfMemory is [topology.Topology.ShortOfMemory].
 	ShortOfMemory func() (short bool, limit uint64)
 	// HasFullDisks is [topology.Topology.HasFullDisks].

@@ -3,7 +3,6 @@ package vhost
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/perdure/perdure/client"
@@ -11,9 +10,6 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
 )
-
-// A queue may have more than usualLevels priorities from the realm's level manyLevelsFrom on.
-const usualLevels, manyLevelsFrom = 32, 3
 
 // errNoDurable says that a queue is new, and that its durable must come first.
 var errNoDurable = errors.New("the queue needs a durable")
@@ -101,9 +97,6 @@ func (h *Host) discard(q topology.Queue) {
 func (h *Host) ensureDurable(q *topology.Queue) error {
 	match := client.Match(queuename.Matcher(q.ID))
 	_, err := h.c.Admin().EnsureDurable(h.ctx, h.Messages, q.DurableName(), client.Shared(), match, client.WithRules(h.rules(q)))
-	if err != nil && q.Levels > usualLevels && h.Level != nil && h.Level() < manyLevelsFrom {
-		return fmt.Errorf("x-max-priority of queue '%s' is above %d: %w", q.Name, usualLevels-1, err)
-	}
 	return err
 }
 

@@ -9,8 +9,7 @@ import (
 // A publish can prove that its route was current, with a condition on the head. But each new consumer moves the head, and would make such publishes fail.
 //
 // So the map has a second key. While topology.RoutesKey keeps its revision, no route has changed. A gateway sets it with each change of a route.
-// A writer of release 0.4.0 does not, so the leader deletes the key with each of its changes. Publishes then use the head, until the
-// next change by a newer gateway. A leader of that release deletes nothing, so no gateway creates the key below level 3.
+// For any other writer, the leader deletes the key with each change. Publishes then use the head, until the next change by a gateway.
 //
 // For example, a binding sets both keys, and two consumers then move only the head. A gateway that has seen just the binding still routes correctly.
 
@@ -21,9 +20,9 @@ type RoutesRevision struct {
 	version client.Version
 }
 
-// RoutesRevision returns that of the present cache, if it has one. Leaders of release 0.4.0 would deny it to most users.
+// RoutesRevision returns that of the present cache, if it has one.
 func (h *Host) RoutesRevision() RoutesRevision {
-	if h.mayGoBack() || h.Unreadable() != nil {
+	if h.Unreadable() != nil {
 		return RoutesRevision{}
 	}
 	v := &h.view
@@ -53,7 +52,7 @@ func (h *Host) markRoutes(tx *client.Tx, changes topology.Changes, head string) 
 	v := &h.view
 	v.RLock()
 	defer v.RUnlock()
-	if v.routes == 0 && !h.mayGoBack() || v.routes != 0 && v.Reroutes(changes) {
+	if v.routes == 0 || v.Reroutes(changes) {
 		tx.Put(h.m, topology.RoutesKey, []byte(head))
 	}
 }

@@ -30,22 +30,7 @@ func (h *Host) refuse(why error) {
 	h.wakeSweeper()
 }
 
-// mayGoBack reports whether the realm's level may still admit servers of release 0.4.0.
-func (h *Host) mayGoBack() bool { return h.Level == nil || h.Level() < 3 }
-
-// LearnLevel lets a command raise the version of the topology, if that is still needed and the realm allows it. It must come before all changes.
-func (h *Host) LearnLevel() error {
-	if err := h.Await(h.Ticket()); err != nil || h.raised() {
-		return err
-	}
-	status, err := h.c.Admin().Status(h.ctx)
-	if err == nil {
-		h.Level = func() uint32 { return status.Level }
-	}
-	return err
-}
-
-// Release 0.4.0 reads no version. So the rise to version 2 moves the head to another key, which that release never finds.
+// The rise to version 2 moves the head to another key.
 // The invariant: a map with entries has exactly one of the two keys, and only a map with neither is empty.
 // For example, a gateway that has missed the rise finds no "head". It must then read "head2", and may not conclude that no queue exists.
 

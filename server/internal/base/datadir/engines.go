@@ -106,14 +106,6 @@ func (e *Engines) Broken(d realm.Durability) string {
 	return ""
 }
 
-// StoredLevel returns the highest replicated level that any engine has ever stored, also one that is not open.
-func (e *Engines) StoredLevel() (level uint32) {
-	for d := range Modes {
-		level = max(level, raftlog.StoredLevel(filepath.Join(e.dir, d.String())))
-	}
-	return level
-}
-
 // makePrivate closes the directories of all engines to other users. Earlier versions left them open,
 // and an operator may have made them as mount points.
 func (e *Engines) makePrivate() {

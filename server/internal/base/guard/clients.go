@@ -18,7 +18,7 @@ import (
 // mostBarred bounds how many clients are kept out at a time.
 const mostBarred = 1000
 
-// Client is what a client says of itself. Clients of earlier versions do not always say the process.
+// Client is what a client says of itself. Process is 0 if it does not say that.
 type Client struct {
 	Name    string
 	Process uint64

@@ -48,7 +48,6 @@ type Guard struct {
 	Limit Limit
 	Heap  Heap
 
-	enforces atomic.Bool
 	shortage atomic.Pointer[Shortage]
 	report   atomic.Pointer[Report]
 	copies   atomic.Uint64 // bytes that Reserve has given out
@@ -64,8 +63,6 @@ func (g *Guard) Report() *Report { return g.report.Load() }
 type Server struct {
 	Name   string
 	Events *eventlog.Ring
-	// Upgraded reports whether the realm has the level from which the guard refuses.
-	Upgraded func() bool
 	// Survey estimates the stores on this server. The guard owns the result.
 	Survey func(context.Context) []Store
 	// Changed is called when [Guard.Shortage] has a new result. It must not block.
@@ -118,7 +115,7 @@ func (w *watch) collect() {
 func (w *watch) measure() heap.Use {
 	use := w.Heap.Measure()
 	next := w.Limit.stage(w.stage, use.Live)
-	if w.enforces.Load() && (w.stage < Short && next == Short || w.stage == Short && next == Full) {
+	if w.Limit.Enforced && (w.stage < Short && next == Short || w.stage == Short && next == Full) {
 		w.collect()
 		return w.Heap.Measure()
 	}
@@ -127,10 +124,9 @@ func (w *watch) measure() heap.Use {
 
 // look measures the memory, and acts on the result.
 func (w *watch) look(ctx context.Context) heap.Use {
-	w.enforces.Store(w.Limit.Enforced && w.server.Upgraded())
 	use, was := w.measure(), w.stage
 	w.stage = w.Limit.stage(was, use.Live)
-	if w.stage == Enough && (use.Live < w.Limit.percent(keysFrom) || !w.enforces.Load()) {
+	if w.stage == Enough && (use.Live < w.Limit.percent(keysFrom) || !w.Limit.Enforced) {
 		w.stores, w.keys = nil, 0
 	} else if w.stage > was || time.Since(w.surveyed) >= surveyEvery {
 		w.demand() // the survey waits for busy groups
@@ -138,7 +134,7 @@ func (w *watch) look(ctx context.Context) heap.Use {
 		slices.SortFunc(w.stores, func(a, b Store) int { return cmp.Or(cmp.Compare(b.Bytes, a.Bytes), cmp.Compare(a.ID, b.ID)) })
 		w.keys = w.Limit.keysOfStore(w.stage, w.stores)
 	}
-	r := &Report{Stage: w.stage, Used: use.Live, server: w.server.Name, limit: w.Limit, enforced: w.enforces.Load(), stores: w.stores}
+	r := &Report{Stage: w.stage, Used: use.Live, server: w.server.Name, limit: w.Limit, stores: w.stores}
 	before := w.report.Swap(r)
 	w.demand()
 	r.announce(before, w.server.Events)
@@ -148,7 +144,7 @@ func (w *watch) look(ctx context.Context) heap.Use {
 // demand replaces the shortage if it has changed.
 func (w *watch) demand() {
 	var next *Shortage
-	if w.enforces.Load() && (w.stage > Enough || w.keys > 0) {
+	if w.Limit.Enforced && (w.stage > Enough || w.keys > 0) {
 		next = &Shortage{Stage: w.stage, Keys: w.keys}
 		for _, s := range w.Limit.large(w.stores) {
 			next.Large = append(next.Large, s.ID)
@@ -165,7 +161,7 @@ func (w *watch) demand() {
 
 // collects reports whether the guard needs a collection, because the last one may be outdated.
 func (w *watch) collects(use heap.Use) bool {
-	rested, enforces := time.Since(w.collected), w.enforces.Load()
+	rested, enforces := time.Since(w.collected), w.Limit.Enforced
 	switch {
 	case enforces && w.Limit.stage(w.stage, use.WithGarbage) > max(w.stage, Low):
 		return rested >= urgentRest*w.collecting

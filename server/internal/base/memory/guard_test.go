@@ -18,9 +18,8 @@ const point = 10 << 20 // of the limit
 // rig is a guard with a heap that shows its data only after a collection, as the real one does. Its figures are points.
 type rig struct {
 	Guard
-	t        *testing.T
-	events   *eventlog.Ring
-	upgraded atomic.Bool
+	t      *testing.T
+	events *eventlog.Ring
 
 	data, live, all, collections, surveys atomic.Uint64
 }
@@ -39,7 +38,6 @@ func play(t *testing.T, enforced bool, f func(*rig)) {
 	synctest.Test(t, func(t *testing.T) {
 		r := &rig{t: t, events: new(eventlog.Ring)}
 		r.Limit, r.Heap = Limit{Bytes: 100 * point, Enforced: enforced}, r
-		r.upgraded.Store(true)
 		survey := func(context.Context) []Store {
 			r.surveys.Add(1)
 			return []Store{{ID: 1, Name: "small", Bytes: 4 * point}, {ID: 2, Name: "large", Bytes: 5 * point}}
@@ -47,7 +45,7 @@ func play(t *testing.T, enforced bool, f func(*rig)) {
 		var running sync.WaitGroup
 		t.Cleanup(running.Wait)
 		running.Go(func() {
-			r.Run(t.Context(), Server{Name: "s1", Events: r.events, Upgraded: r.upgraded.Load, Survey: survey, Changed: func() { /* no peers */ }})
+			r.Run(t.Context(), Server{Name: "s1", Events: r.events, Survey: survey, Changed: func() { /* no peers */ }})
 		})
 		f(r)
 	})
@@ -103,17 +101,14 @@ func TestGarbageRefusesNothing(t *testing.T) {
 }
 
 func TestGuardOnlyWarns(t *testing.T) {
-	for advice, enforced := range map[string]bool{"memory_limit": false, "realm upgrade": true} {
-		play(t, enforced, func(r *rig) {
-			synctest.Wait()
-			r.upgraded.Store(!enforced)
-			r.live.Store(80)
-			r.hold(80, Exhausted)
-			if r.Shortage() != nil || r.Room() < 100*point || r.Report().Refuses() || !strings.Contains(r.Report().Problem().String(), advice) {
-				t.Errorf("the shortage is %v: %s", r.Shortage(), r.Report().Problem())
-			}
-		})
-	}
+	play(t, false, func(r *rig) {
+		synctest.Wait()
+		r.live.Store(80)
+		r.hold(80, Exhausted)
+		if r.Shortage() != nil || r.Room() < 100*point || r.Report().Refuses() || !strings.Contains(r.Report().Problem().String(), "memory_limit") {
+			t.Errorf("the shortage is %v: %s", r.Shortage(), r.Report().Problem())
+		}
+	})
 }
 
 func TestInflatedSampleRefusesNothing(t *testing.T) {

@@ -48,15 +48,14 @@ type Report struct {
 	Stage Stage
 	Used  uint64
 
-	server   string
-	limit    Limit
-	enforced bool
-	stores   []Store // the largest first
+	server string
+	limit  Limit
+	stores []Store // the largest first
 }
 
 // Refuses reports whether a store refuses messages because of this server. r may be nil.
 func (r *Report) Refuses() bool {
-	return r != nil && r.enforced && (r.Stage >= Full || r.Stage == Short && len(r.limit.large(r.stores)) > 0)
+	return r != nil && r.limit.Enforced && (r.Stage >= Full || r.Stage == Short && len(r.limit.large(r.stores)) > 0)
 }
 
 // Problem says what is wrong, and what to do. It is empty while memory is enough. r may be nil.
@@ -87,8 +86,6 @@ func (r *Report) effect() string {
 	switch {
 	case !r.limit.Enforced:
 		return "nothing stops publishers without the setting memory_limit"
-	case !r.enforced:
-		return "nothing stops publishers before perdure realm upgrade"
 	case r.Stage >= Spent:
 		return "its clusters refuse messages, loads and new durables"
 	case r.Stage == Full:

@@ -18,7 +18,7 @@ func (g *Guard) RoomForPeak() uint64 {
 }
 
 func (g *Guard) roomBelow(percent uint64) uint64 {
-	if !g.enforces.Load() {
+	if !g.Limit.Enforced {
 		return math.MaxUint64
 	}
 	ceiling := g.Limit.percent(percent)

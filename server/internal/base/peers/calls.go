@@ -151,8 +151,7 @@ func Gather[K comparable, A any](keys iter.Seq[K], ask func(K) (A, error)) map[K
 	return answers
 }
 
-// IsRefusal reports whether a server has answered a call with an error. An earlier version answers
-// like that if it does not know the call.
+// IsRefusal reports whether a server has answered a call with an error, as it does if it does not know the call.
 func IsRefusal(err error) bool { return errors.As(err, new(*peer.RemoteError)) }
 
 type askerKey struct{}

@@ -8,11 +8,13 @@ import (
 	"maps"
 	"net"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/process"
@@ -108,39 +110,29 @@ func TestCallReachesThisServerAndOthers(t *testing.T) {
 	}
 }
 
-// The four ways of Lacking differ only in whom they ask.
-func TestLackingAsksAsTold(t *testing.T) {
-	const f = FeatureDurables
-	servers := map[uint64]string{1: "s1", 2: "s2", 3: "s3"}
-	for _, tc := range []struct {
-		how       Asking
-		announced []uint64 // before the question
-		lacks     Lack
-	}{
-		{AskNever, []uint64{3}, Lack{"s2"}},
-		{AskIfNeeded, []uint64{2, 3}, nil},
-		{AskIfNeeded, []uint64{3}, Lack{"s3"}},
-		{AskBriefly, []uint64{2, 3}, nil},
-		{AskBriefly, []uint64{2}, Lack{"s3"}},
-		{AskAlways, []uint64{2, 3}, Lack{"s3"}},
-	} {
-		// s3 has gone back to a release that does not know the question.
-		ps := openPeers(t, 3, func(server uint64, ps *Peers) {
-			if server == 3 {
-				delete(ps.handlers, CallFeatures)
-			}
-		})[0]
-		for _, server := range tc.announced {
-			ps.Announced.Record(server, []Feature{f})
+// s2 knows level 3, and so did s4, which is down. s5 is down, and has never answered.
+func TestOnlyAServerThatIsUpIsWithoutALevel(t *testing.T) {
+	ps := openPeers(t, 3, func(server uint64, ps *Peers) {
+		if server == 2 {
+			ps.Level = 3
 		}
-		got := ps.Lacking(t.Context(), f, servers, tc.how)
-		for tries := 0; tc.lacks != nil && !slices.Equal(got, tc.lacks) && tries < 30; tries++ { // an answer came too late
-			ps.Announced.Forget(2)
-			got = ps.Lacking(t.Context(), f, servers, tc.how)
+	})[0]
+	ps.Announced.Record(2, featuresUpTo(5)) // it has gone back since
+	ps.Announced.Record(4, featuresUpTo(3))
+	servers := map[uint64]string{1: "s1", 2: "s2", 3: "s3", 4: "s4", 5: "s5"}
+	var got []string
+	for tries := 0; !slices.Equal(got, []string{"s2"}); tries++ { // an answer may come too late
+		if tries == 30 {
+			t.Fatalf("%v are up without the level, want s2", got)
 		}
-		if !slices.Equal(got, tc.lacks) {
-			t.Errorf("way %d after %v: %v lack it, want %v", tc.how, tc.announced, got, tc.lacks)
-		}
+		got = ps.UpWithout(t.Context(), 4, servers)
+	}
+}
+
+// A server of release 0.6 that holds level 0 announces another name for level 1.
+func TestNewestLevelIgnoresGaps(t *testing.T) {
+	if got := newestLevel([]Feature{"level/1/held", "level/2", "level/3", "level/4"}); got != 4 {
+		t.Errorf("level %d, want 4", got)
 	}
 }
 
@@ -152,7 +144,7 @@ func TestFeaturesOfAServerThatOnlyTheViewHas(t *testing.T) {
 	ps.View = func() *catalog.View {
 		return &catalog.View{Servers: []catalog.Server{{ID: 2, Name: "s2", Peer: all[1].Transport.Addr().String()}, {ID: 3, Name: "never"}}}
 	}
-	if got, err := ps.askFeatures(t.Context(), 2); err != nil || !slices.Equal(got, features) {
+	if got, err := ps.askFeatures(t.Context(), 2); err != nil || !slices.Equal(got, featuresUpTo(cluster.NewestLevel)) {
 		t.Errorf("s2 announces %v, %v", got, err)
 	}
 	if got, err := ps.askFeatures(t.Context(), 3); !errors.Is(err, peer.ErrUnknownPeer) {
@@ -161,26 +153,25 @@ func TestFeaturesOfAServerThatOnlyTheViewHas(t *testing.T) {
 }
 
 // s1 has never met the dead servers 4, 5 and 6. Only s3 has seen 5 go back to an earlier release.
-func TestLackingAsksTheCoreAboutDeadServers(t *testing.T) {
+func TestLackLevelAsksTheCoreAboutDeadServers(t *testing.T) {
 	all := openPeers(t, 3, func(uint64, *Peers) {})
 	ps := all[0]
 	ps.View = func() *catalog.View {
 		return &catalog.View{Core: []catalog.CoreServer{{Server: 2}, {Server: 3}, {Server: 4}}}
 	}
-	all[1].Announced.Record(4, features)
-	all[2].Announced.Infer(map[uint64]string{4: "s4"}, FeatureDurables)
-	all[1].Announced.Record(5, features)
-	all[2].Announced.Record(5, []Feature{FeatureRelay})
-	var got Lack
-	for tries := 0; !slices.Equal(got, Lack{"s5", "s6"}); tries++ { // an answer may come too late
+	all[1].Announced.Record(4, featuresUpTo(5))
+	all[1].Announced.Record(5, featuresUpTo(5))
+	all[2].Announced.Record(5, featuresUpTo(4))
+	got := ""
+	for tries := 0; !strings.Contains(got, "answered: s5, s6;"); tries++ { // an answer may come too late
 		if tries == 30 {
-			t.Fatalf("%v lack the feature, want s5 and s6", got)
+			t.Fatalf("%s; want s5 and s6", got)
 		}
 		ps.Announced.Forget(5)
-		got = ps.Lacking(t.Context(), FeatureResize, map[uint64]string{4: "s4", 5: "s5", 6: "s6"}, AskAlways)
+		got = ps.LackLevel(t.Context(), 5, map[uint64]string{4: "s4", 5: "s5", 6: "s6"}, "the test").Text
 	}
 	ps.Announced.Record(4, nil)
-	if got := ps.Lacking(t.Context(), FeatureResize, map[uint64]string{4: "s4"}, AskAlways); len(got) == 0 {
+	if ps.LackLevel(t.Context(), 5, map[uint64]string{4: "s4"}, "the test") == nil {
 		t.Error("the memory of s2 overrules the answer of s4")
 	}
 }
@@ -191,7 +182,7 @@ func TestAwaitStarting(t *testing.T) {
 	all := openPeers(t, 2, func(_ uint64, ps *Peers) {
 		ps.handlers[CallFeatures] = func(context.Context, []byte) ([]byte, error) {
 			called <- struct{}{}
-			return encode(features)
+			return encode(featuresUpTo(cluster.NewestLevel))
 		}
 	})
 	ps := all[0]

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io/fs"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -14,81 +15,53 @@ import (
 	"sync"
 	"time"
 
+	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
+	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/datadir"
+	"github.com/perdure/perdure/store"
 )
 
-// A Feature is something that all members of a group must support before one of them
-// may use it, such as a new command of a replicated state machine: a member that does
-// not know the command would stop. Names are never reused.
+// A replica stops at a level that its server does not know. So a server asks the others for their levels before it raises one.
+//
+// Invariant: the realm rises to level 5 only if each of its servers has announced that level. The last answer of a server that is down counts.
+//
+// Example: s3 has answered with the levels 1 to 4, and is down. perdure realm upgrade names s3, until s3 has run with this version.
+
+// A Feature is a name that a server announces.
 type Feature string
 
-// The features, and what they stand for. The list features must have each of them.
-const (
-	FeatureAdoptDurable Feature = "store/adopt-durable"   // store.AppendAdoptDurable
-	FeatureRelay        Feature = "server/relay"          // calls that another server relays
-	FeatureReadmit      Feature = "cluster/readmit"       // new replicas in place of those that may have forgotten
-	featurePrefer       Feature = "realm/prefer"          // the key prefer of a service in the realm definition
-	FeatureFormAgain    Feature = "cluster/form-again"    // catalog.FormAgain
-	FeatureResize       Feature = "cluster/resize"        // catalog.Apply with Resize, catalog.Resized
-	FeatureChangeCore   Feature = "realm/change-core"     // catalog.ChangeCore, catalog.CoreChanged
-	FeatureSecurity     Feature = "realm/security"        // the key security of the realm definition; catalog.PutUser, catalog.RemoveUser
-	featureAudiences    Feature = "realm/audiences"       // the key audiences of an issuer; users whose name begins with '_'
-	featureReaders      Feature = "cluster/readers"       // the key voter of a service; learners that stay in a group
-	FeatureReadOnly     Feature = "realm/read-only"       // the key read_write of the realm definition; catalog.SetAccess, catalog.Switch, store.AppendAccess
-	FeatureDurables     Feature = "store/durables"        // the extended state of package store; rules of durables in the realm definition
-	featureClasses      Feature = "realm/storage-classes" // the key durability of a store; parts of clusters
-	featureReach        Feature = "realm/endpoint-reach"  // the key durables of an endpoint
-	FeatureRealmLock    Feature = "realm/lock"            // catalog.SetLock, catalog.Guarded
-)
+// This fails to compile unless clusters, the realm and the directory formats have the same newest level.
+const _, _ = -uint(cluster.NewestLevel - store.NewestLevel), -uint(cluster.NewestLevel - catalog.NewestLevel)
 
-// KeyFeatures are the features that servers need to know realm.LaterKeys.
-var KeyFeatures = map[string]Feature{
-	"prefer": featurePrefer, "security": FeatureSecurity, "voter": featureReaders, "read_write": FeatureReadOnly,
-	"rules": FeatureDurables, "durability": featureClasses, "audiences": featureAudiences, "durables": featureReach,
-	"subjects":           FeatureLevel(uint32(catalog.LevelSubjects)),
-	"operators":          FeatureLevel(uint32(catalog.LevelOperators)),
-	"links":              FeatureLevel(uint32(catalog.LevelLinks)),
-	"sites":              FeatureLevel(uint32(catalog.LevelSites)),
-	"no-lead":            FeatureLevel(uint32(catalog.LevelServices)),
-	"service-durability": FeatureLevel(uint32(catalog.LevelServices)),
-	"unwanted":           FeatureLevel(uint32(catalog.LevelUnwanted)),
-	"queues":             FeatureLevel(uint32(catalog.LevelQueues)),
-	"refuse":             FeatureLevel(uint32(catalog.LevelQueues)),
-	"amqp":               FeatureLevel(uint32(catalog.LevelAMQP)),
-	"many-priorities":    FeatureLevel(uint32(catalog.LevelManyPriorities)),
-	"quorum_defaults":    FeatureLevel(uint32(catalog.LevelQuorumDefaults)),
-	"maps":               FeatureLevel(uint32(catalog.LevelIndependentMaps)),
-	"compression":        FeatureLevel(uint32(catalog.LevelCompression)),
-	"patterns":           FeatureLevel(uint32(catalog.LevelPatterns)),
-	"tests":              FeatureLevel(uint32(catalog.LevelSafe)),
-	"safe":               FeatureLevel(uint32(catalog.LevelSafe)),
+// FeatureLevel names a replicated level: see store.Level and catalog.Level.
+func FeatureLevel(level uint32) Feature { return Feature(fmt.Sprintf("level/%d", level)) }
+
+// named has the features from before the levels. This version asks for none of them, but a leader of release 0.6 does.
+var named = []Feature{
+	"store/adopt-durable", "cluster/readmit", "cluster/form-again", "cluster/resize", "realm/prefer", "realm/change-core", "realm/security",
+	"realm/audiences", "realm/lock", "server/relay", "store/durables", "cluster/readers", "realm/read-only", "realm/storage-classes",
+	"realm/endpoint-reach",
 }
 
-// features are the features of this version. A server reports them when another asks
-// (CallFeatures). Versions without that call answer that they do not know it.
-var features = []Feature{
-	FeatureAdoptDurable,
-	FeatureReadmit,
-	FeatureFormAgain,
-	FeatureResize,
-	featurePrefer,
-	FeatureChangeCore,
-	FeatureSecurity,
-	featureAudiences,
-	FeatureRealmLock,
-	FeatureRelay,
-	FeatureDurables,
-	featureReaders,
-	FeatureReadOnly,
-	featureClasses,
-	featureReach,
-	FeatureLevel(1),
-	FeatureLevel(2),
-	FeatureLevel(3),
-	FeatureLevel(4),
-	FeatureLevel(5),
+// featuresUpTo returns what a server announces that knows a level.
+func featuresUpTo(newest uint32) []Feature {
+	list := slices.Clone(named)
+	for level := range newest {
+		list = append(list, FeatureLevel(level+1))
+	}
+	return list
+}
+
+// newestLevel returns the highest level among some features, or 0.
+func newestLevel(list []Feature) uint32 {
+	level := uint32(cluster.NewestLevel)
+	for level > 0 && !slices.Contains(list, FeatureLevel(level)) {
+		level--
+	}
+	return level
 }
 
 // AskTimeout bounds the wait for a server's answer about its features.
@@ -150,23 +123,11 @@ func (a *Announced) Forget(server uint64) {
 	delete(a.known, server)
 }
 
-// Infer records that servers know f, because their cluster uses it: they have announced it to an
-// earlier leader. That leader may have ended before this server asked it. A server's own answer
-// comes first.
-func (a *Announced) Infer(servers map[uint64]string, f Feature) {
+// level returns the highest level in the last answer of a server, or 0.
+func (a *Announced) level(server uint64) uint32 {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for id := range servers {
-		if _, answered := a.known[id]; !answered {
-			a.known[id] = []Feature{f}
-		}
-	}
-}
-
-func (a *Announced) has(server uint64, f Feature) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return announces(a.known[server], f)
+	return newestLevel(a.known[server])
 }
 
 // HasHeard reports whether an incarnation of a server has answered. A later one may run another
@@ -186,7 +147,7 @@ func (a *Announced) hear(server, incarnation uint64) {
 const featuresCall = Call[None, []Feature](CallFeatures)
 
 func (ps *Peers) serveCalls() {
-	featuresCall.Serve(ps, func(context.Context, None) ([]Feature, error) { return ps.ownFeatures(), nil })
+	featuresCall.Serve(ps, func(context.Context, None) ([]Feature, error) { return featuresUpTo(ps.Level), nil })
 	recallCall.Serve(ps, func(_ context.Context, servers []uint64) (map[uint64][]Feature, error) {
 		return ps.Announced.answers(servers...), nil
 	})
@@ -196,13 +157,13 @@ func (ps *Peers) serveCalls() {
 	})
 }
 
-// inquire records the features of a server, and reports whether it has answered.
+// inquire records the features of a server, and reports whether it has answered, if only to refuse the protocol.
 func (ps *Peers) inquire(ctx context.Context, server uint64) bool {
 	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
 	defer cancel()
 	known, err := ps.askFeatures(ctx, server)
-	if err != nil && !IsRefusal(err) { // an earlier version does not know the question, and has no features
-		return false
+	if err != nil {
+		return errors.Is(err, peer.ErrVersion)
 	}
 	ps.Announced.Record(server, known)
 	return true
@@ -240,92 +201,66 @@ func (ps *Peers) Meet(ctx context.Context, v *catalog.View) {
 	}
 }
 
-// Asking says which servers lacking asks before it decides. The last answer of a server counts if it is
-// not asked, or does not answer.
-type Asking int
-
-const (
-	// AskNever does not block.
-	AskNever Asking = iota
-	// AskBriefly asks only the servers that have not announced the feature, and does not wait long.
-	AskBriefly
-	// AskIfNeeded asks all servers if one has not announced the feature. So clients do not wait for a
-	// server that is down.
-	AskIfNeeded
-	// AskAlways also notices a server that went back to an earlier version. A leader uses it before it
-	// proposes a rare command.
-	AskAlways
-)
-
-// Lack has the names of the servers that have not announced a feature, in order. They run an earlier
-// version, or have never answered.
-type Lack []string
-
-// Until returns what must happen before the servers can use the feature, or "" if they can. It is for
-// status and logs, after words such as "until" and "when".
-func (l Lack) Until() string {
-	if len(l) == 0 {
-		return ""
-	}
-	return "these servers run, and run this version: " + strings.Join(l, ", ")
+// OfferedLevel returns the highest level that the server at an address knows.
+func (ps *Peers) OfferedLevel(ctx context.Context, address string) (uint32, error) {
+	ctx, cancel := context.WithTimeout(ctx, AskTimeout)
+	defer cancel()
+	list, err := featuresCall.AskAt(ctx, ps, address, None{})
+	return newestLevel(list), err
 }
 
-// Lacking returns those of some servers that have not announced f. servers has their names by id.
-func (ps *Peers) Lacking(ctx context.Context, f Feature, servers map[uint64]string, how Asking) (names Lack) {
-	knows := func(id uint64) bool { return id == ps.process.ServerID() || ps.Announced.has(id, f) }
-	for id, name := range servers {
-		if !knows(id) {
-			names = append(names, name)
+// askAll asks some servers for their features, and reports for each whether it has answered.
+func (ps *Peers) askAll(ctx context.Context, servers map[uint64]string) (answered map[uint64]bool) {
+	others := maps.Clone(servers)
+	delete(others, ps.process.ServerID())
+	return Gather(maps.Keys(others), func(id uint64) (bool, error) { return ps.inquire(ctx, id), nil })
+}
+
+// LackLevel returns the error that names the servers which have not announced a level, or nil if all
+// have. servers has their names by id, and what names the thing that needs the level.
+func (ps *Peers) LackLevel(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
+	answered := ps.askAll(ctx, servers)
+	ps.recall(ctx, answered)
+	var names []string
+	for id := range answered {
+		if ps.Announced.level(id) < level {
+			names = append(names, servers[id])
 		}
 	}
-	if how == AskNever || len(names) == 0 && how != AskAlways {
-		slices.Sort(names)
-		return names
+	if len(names) == 0 {
+		return nil
 	}
-	if how == AskBriefly {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, AskTimeout/8)
-		defer cancel()
-	}
-	var asked []uint64
-	for id := range servers {
-		if id != ps.process.ServerID() && (how != AskBriefly || !knows(id)) {
-			asked = append(asked, id)
-		}
-	}
-	alive := Gather(slices.Values(asked), func(id uint64) (bool, error) { return ps.inquire(ctx, id), nil })
-	if len(ps.Lacking(ctx, f, servers, AskNever)) > 0 {
-		ps.recall(ctx, alive)
-	}
-	return ps.Lacking(ctx, f, servers, AskNever)
+	slices.Sort(names)
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
+		"%s needs level %d, and these servers do not know it or have never answered: %s; start or upgrade them first", what, level, strings.Join(names, ", "))
 }
 
-// lacks reports whether a server has answered, and has not named f.
-func (a *Announced) lacks(server uint64, f Feature) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.answered(server) && !announces(a.known[server], f)
+// RefusesOlder returns the error that names the servers of UpWithout, or nil. what names the thing that needs the level.
+func (ps *Peers) RefusesOlder(ctx context.Context, level uint32, servers map[uint64]string, what string) *fault.Fault {
+	names := ps.UpWithout(ctx, level, servers)
+	if len(names) == 0 {
+		return nil
+	}
+	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT,
+		"%s needs level %d, and these servers do not know it: %s; upgrade them first", what, level, strings.Join(names, ", "))
 }
 
-// answered reports whether the record of a server is more than Infer's. mu is held.
-func (a *Announced) answered(server uint64) bool {
-	list, ok := a.known[server]
-	return ok && !slices.Equal(list, []Feature{FeatureDurables})
-}
-
-// KnownOlder returns those of some servers that have answered, and lack f. It returns an error if a server is up,
-// and does not answer.
-func (ps *Peers) KnownOlder(ctx context.Context, f Feature, servers map[uint64]string) (old []string, err error) {
-	lacking := ps.Lacking(ctx, f, servers, AskAlways)
+// UpWithout returns the names of those of some servers that are up, and do not announce a level now.
+func (ps *Peers) UpWithout(ctx context.Context, level uint32, servers map[uint64]string) (names []string) {
+	answered := ps.askAll(ctx, servers)
+	connected := map[uint64]bool{}
 	for _, p := range ps.Transport.Peers() {
-		switch name := servers[p.Server]; {
-		case !slices.Contains(lacking, name):
-		case p.Up && !ps.inquire(ctx, p.Server):
-			return nil, fmt.Errorf("server %s has not said which release it runs", name)
-		case ps.Announced.lacks(p.Server, f):
-			old = append(old, name)
+		connected[p.Server] = p.Up
+	}
+	for id, answers := range answered {
+		up := answers || connected[id]
+		if up && ps.Announced.level(id) < level {
+			names = append(names, servers[id])
 		}
 	}
-	slices.Sort(old)
-	return old, nil
+	if ps.Level < level {
+		names = append(names, ps.process.Name)
+	}
+	slices.Sort(names)
+	return names
 }

@@ -23,10 +23,8 @@ type Peers struct {
 	Shortages Shortages
 	// View returns the newest view of the realm, or nil. The part that has the views sets it before Open.
 	View func() *catalog.View
-	// HoldLevel is the setting --hold-level. The server sets it before Open.
-	HoldLevel bool
-	// Raised says that this server has or had a replica above level 0.
-	Raised atomic.Bool
+	// Level is the highest level that this server announces. Only tests change it, before Open.
+	Level uint32
 
 	process  *process.Process
 	handlers map[uint8]handler
@@ -36,7 +34,7 @@ type Peers struct {
 
 // New reads what the data directory remembers of other servers. It connects to none.
 func New(pr *process.Process, data string) *Peers {
-	ps := &Peers{process: pr, Announced: openAnnounced(data, pr.Logger), handlers: map[uint8]handler{}}
+	ps := &Peers{Level: cluster.NewestLevel, process: pr, Announced: openAnnounced(data, pr.Logger), handlers: map[uint8]handler{}}
 	ps.View = func() *catalog.View { return nil }
 	ps.serveCalls()
 	return ps

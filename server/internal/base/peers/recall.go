@@ -37,7 +37,7 @@ func (ps *Peers) recall(ctx context.Context, alive map[uint64]bool) {
 		return recallCall.Ask(ctx, ps, id, unheard)
 	}) {
 		for id, list := range remembered {
-			if other, ok := agreed[id]; ok { // the server may have gone back to an earlier release
+			if other, ok := agreed[id]; ok { // the server may have gone back to release 0.6
 				list = slices.DeleteFunc(list, func(f Feature) bool { return !slices.Contains(other, f) })
 			}
 			agreed[id] = list
@@ -52,8 +52,8 @@ func (a *Announced) answers(servers ...uint64) map[uint64][]Feature {
 	defer a.mu.Unlock()
 	found := map[uint64][]Feature{}
 	for _, id := range servers {
-		if a.answered(id) {
-			found[id] = a.known[id]
+		if list, ok := a.known[id]; ok {
+			found[id] = list
 		}
 	}
 	return found
@@ -64,7 +64,7 @@ func (a *Announced) adopt(remembered map[uint64][]Feature) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for id, list := range remembered {
-		if !a.answered(id) {
+		if _, answered := a.known[id]; !answered {
 			a.record(id, list)
 		}
 	}

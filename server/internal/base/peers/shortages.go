@@ -20,7 +20,7 @@ const (
 )
 
 // Shortage is a server's report to the others: the durability modes for which its disk
-// has no room, and its shortage of memory. Release 0.4.0 ignores the latter.
+// has no room, and its shortage of memory.
 type Shortage struct {
 	Server uint64             `json:"server"`
 	Short  []realm.Durability `json:"short"`

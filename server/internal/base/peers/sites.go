@@ -17,7 +17,6 @@ func (ps *Peers) noteSites(v *catalog.View) {
 		ps.far.Store(nil)
 		return
 	}
-	ps.Announced.presume(v.Servers, max(v.Level, catalog.LevelSites))
 	var far []uint64
 	for _, srv := range v.Servers {
 		if site := v.SiteOf(srv.Name); site != nil && site != v.SiteOf(ps.process.Name) {
@@ -38,19 +37,4 @@ func (ps *Peers) cutOff(server uint64) error {
 		}
 	}
 	return nil
-}
-
-// presume records the features up to a level for servers that have never answered. A server cannot be in a realm
-// with sites without those of sites and of the realm's level, and a lost site never answers again.
-func (a *Announced) presume(servers []catalog.Server, level catalog.Level) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	presumed := features[:slices.Index(features, FeatureLevel(uint32(level)))+1]
-	for _, srv := range servers {
-		known := a.known[srv.ID]
-		fewer := len(known) == 0 || len(known) < len(presumed) && slices.Contains(known, FeatureLevel(uint32(catalog.LevelSites)))
-		if fewer && a.heard[srv.ID] == 0 || slices.Equal(known, []Feature{FeatureDurables}) { // Infer records that
-			a.known[srv.ID] = presumed
-		}
-	}
 }

@@ -31,10 +31,9 @@ func Deployment(revision uint64, c *catalog.ClusterView) *statepb.Deploy {
 	return d
 }
 
-// RuleSet returns what a definition says of a cluster beyond a Deploy. needed is false if it
-// says nothing that release 0.1.0 does not know.
-func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, needed bool) {
-	set = &statepb.RuleSet{}
+// RuleSet returns what a definition says of a cluster beyond a Deploy.
+func RuleSet(v *catalog.View, c *catalog.ClusterView) *statepb.RuleSet {
+	set := &statepb.RuleSet{}
 	stores := slices.Clone(c.Stores)
 	slices.SortFunc(stores, func(a, b catalog.StoreView) int { return cmp.Compare(a.ID, b.ID) })
 	letters := letterStores(c)
@@ -51,7 +50,6 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			p.DeadLetter = to.ID
 		}
 		for _, d := range s.Durables {
-			needed = needed || !durableKind(d.Kind).First()
 			if d.Any() {
 				r := rulesOf(c, s, &d.Rules)
 				r.Durable = d.ID
@@ -61,9 +59,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 		slices.SortFunc(p.Durables, func(a, b *statepb.Rules) int { return cmp.Compare(a.Durable, b.Durable) })
 		p.Links = linksOf(s)
 		own := p.All != nil || p.RefuseUnwanted || p.IndependentMaps || p.DeadLetter != 0
-		needed = needed || own || len(p.Durables)+len(p.Links) > 0
 		for _, t := range templatesOf(v, s) {
-			needed = needed || t.Any() || !durableKind(t.Kind).First()
 			r := rulesOf(c, s, &t.Rules)
 			r.Template = t.Name
 			for _, name := range t.DeadLetterStores {
@@ -79,7 +75,7 @@ func RuleSet(v *catalog.View, c *catalog.ClusterView) (set *statepb.RuleSet, nee
 			set.Stores = append(set.Stores, p)
 		}
 	}
-	return set, needed
+	return set
 }
 
 // linksOf returns the links that leave a store, by their destinations.

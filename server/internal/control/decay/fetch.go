@@ -82,7 +82,6 @@ func (m *Mender) keptHistory(h *hosted.Service) bool {
 // These follow the name of a server. They do not vary, so that neither does the status.
 var (
 	errAway    = errors.New("may have a whole copy, and does not answer")
-	errEarlier = errors.New("may have a whole copy, and runs an earlier version, which sends none; upgrade it")
 	errChanged = errors.New("has sent other bytes")
 )
 
@@ -120,9 +119,6 @@ func (m *Mender) borrow(server uint64, q plea) (*raftlog.Whole, error) {
 	var data []byte
 	for {
 		answer, err := lendCall.Ask(ctx, m.Peers, server, q)
-		if peers.IsRefusal(err) {
-			return nil, errEarlier
-		}
 		if err != nil {
 			return nil, errAway
 		}

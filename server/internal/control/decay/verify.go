@@ -165,10 +165,7 @@ func (m *Mender) verifyAll(ctx context.Context, parts []*catalog.ClusterView, se
 func (m *Mender) verifyReplica(ctx context.Context, clusterID uint64, s catalog.ServiceView, got func(verified)) {
 	for q := (share{Cluster: clusterID, Seat: s.ReplicaID}); ; {
 		a, err := m.askShare(ctx, s.ServerID, q)
-		switch {
-		case peers.IsRefusal(err):
-			a.Unverified = "its server runs an earlier version; upgrade it"
-		case err != nil:
+		if err != nil {
 			a.Unverified = "its server does not answer"
 		}
 		if got(a); a.Next >= a.Until || a.Unverified != "" {

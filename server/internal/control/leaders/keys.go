@@ -27,6 +27,9 @@ func (mv *Mover) evictKeys(ctx context.Context) {
 		if c == nil || !h.Leads() || h.Suspended.Load() {
 			continue
 		}
+		if !h.Risen() { // an older replica would not know the command
+			continue
+		}
 		t := mv.Finder.TargetOf(c, h)
 		keep := t.KeysOfStore()
 		if keep == 0 || !mv.evicting.Begin(c.ID) {
@@ -52,9 +55,6 @@ func evictBeyond(ctx context.Context, t *route.Target, keep uint64) error {
 		}
 	})
 	if err != nil || len(crowded) == 0 {
-		return err
-	}
-	if err := t.ReachLevel(ctx, store.LevelEvictKeys, "the eviction of automatic keys"); err != nil {
 		return err
 	}
 	for ; len(crowded) > 0; crowded = crowded[1:] {

@@ -127,7 +127,7 @@ func (mv *Mover) Lead(ctx context.Context, m *perdurepb.LeadClusterRequest) (*pe
 	next := mv.Finder.NextLeader(t.Cluster)
 	if next.GetServer() == to.ServerName {
 		_, term := t.Service.Group.Leader()
-		mv.chosen.note(t.Cluster.ID, term) // this server reports it, too: the other may run an earlier release
+		mv.chosen.note(t.Cluster.ID, term) // this server reports it, too: the call to the other may fail
 		mv.choose(ctx, to.ServerID, choice{t.Cluster.ID, term})
 		return r, nil
 	}

@@ -7,7 +7,6 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/memory"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/state/hosted"
@@ -22,10 +21,6 @@ func (mv *Mover) watchMemory(ctx context.Context) {
 	var last estimates
 	mv.Process.Memory.Run(ctx, memory.Server{
 		Name: mv.Process.Name, Events: mv.Process.Events, Changed: mv.memoryChanged.Send,
-		Upgraded: func() bool {
-			v := mv.Realm.View()
-			return v != nil && v.Level >= catalog.LevelMemoryGuard
-		},
 		Survey: func(ctx context.Context) []memory.Store { return last.renew(ctx, mv.Services.All()) },
 	})
 }

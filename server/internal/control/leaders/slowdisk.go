@@ -27,7 +27,7 @@ import (
 // slowSync is the time of a sync from which a voter compares its disk with the others. Mode async waits only for very late syncs.
 var slowSync = map[realm.Durability]time.Duration{realm.Sync: 25 * time.Millisecond, realm.Async: time.Second, realm.Memory: math.MaxInt64}
 
-// diskCall asks a server about its disk for a mode. Release 0.4.0 refuses it.
+// diskCall asks a server about its disk for a mode.
 const diskCall = peers.Call[realm.Durability, placement.DiskReport](peers.CallDisk)
 
 // disks has this server's disk for each mode. Only watchDisks changes it.
@@ -74,12 +74,9 @@ func (mv *Mover) askDisk(ctx context.Context, server uint64, mode realm.Durabili
 // reportOf is askDisk for a comparison.
 func (mv *Mover) reportOf(ctx context.Context, server uint64, mode realm.Durability) (placement.DiskReport, error) {
 	r, err := mv.askDisk(ctx, server, mode)
-	switch {
-	case err == nil:
+	if err == nil {
 		mv.disks.heard.Store(diskID{server, mode}, heardReport{r, time.Now()})
 		return r, nil
-	case peers.IsRefusal(err):
-		return placement.Unreported(), nil
 	}
 	found, _ := mv.disks.heard.Load(diskID{server, mode})
 	last, ok := found.(heardReport)

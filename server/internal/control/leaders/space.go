@@ -21,8 +21,7 @@ import (
 // the majority must not be filled up.
 //
 // Only the leader's check of new messages uses these reports. A server that reports
-// nothing counts as having room. Servers of earlier versions report nothing, and answer
-// a report with an error.
+// nothing counts as having room.
 
 const (
 	// spaceEvery is how often a server looks at its disks.

@@ -47,11 +47,8 @@ type Disk struct {
 type DiskReport struct {
 	Sync    time.Duration `json:"sync"` // the worse of the last two medians
 	Shunned bool          `json:"shunned"`
-	Waited  time.Duration `json:"waited"` // the longest recent call; 0 only from release 0.5.0
+	Waited  time.Duration `json:"waited"` // the longest recent call
 }
-
-// Unreported stands for the report of a server up to release 0.4.0. Its disk counts as quicker only than one that has hung for 5 s.
-func Unreported() DiskReport { return DiskReport{Shunned: true, Waited: time.Second} }
 
 // SeeWait takes for how long the oldest call of the disk has not returned.
 func (d *Disk) SeeWait(now, hung time.Duration) {
@@ -123,9 +120,6 @@ func (d *Disk) Quicker(slow time.Duration, voters []uint64, reports map[uint64]D
 }
 
 func (d *Disk) muchSlowerThan(other DiskReport, slow time.Duration) bool {
-	if d.Hangs() && other.Waited == 0 {
-		return !other.Shunned // release 0.5.0 reports a hung disk only in this way
-	}
 	if d.Hangs() {
 		return muchSlower*other.Waited <= d.hung
 	}

@@ -96,17 +96,3 @@ func TestAHungDiskGivesWayOnlyToDisksThatWork(t *testing.T) {
 		}
 	}
 }
-
-func TestAHungDiskBesideEarlierReleases(t *testing.T) {
-	var d Disk
-	d.SeeWait(0, 5*time.Second)
-	for name, tt := range map[string]struct {
-		report DiskReport
-		quick  bool
-	}{"0.4.0": {Unreported(), true}, "0.5.0": {DiskReport{}, true}, "0.5.0 that hangs": {DiskReport{Shunned: true}, false}} {
-		got := d.Quicker(time.Second, []uint64{0, 1, 2}, map[uint64]DiskReport{1: tt.report, 2: tt.report})
-		if (got != nil) != tt.quick {
-			t.Errorf("%s: the servers %v take over", name, got)
-		}
-	}
-}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -12,7 +11,6 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
@@ -42,9 +40,6 @@ func (sw *Switcher) setReadOnly(ctx context.Context, m *perdurepb.SetReadOnlyReq
 	v, part, err := sw.partNamed(m)
 	if err != nil {
 		return nil, fault.Of(err)
-	}
-	if old := sw.Peers.Lacking(ctx, peers.FeatureReadOnly, sw.Realm.Everyone(v), peers.AskAlways); len(old) > 0 {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed: that needs all servers of the realm; these do not answer, or must be upgraded first: %s", strings.Join(old, ", "))
 	}
 	r, err := sw.Realm.Submit(ctx, catalog.SetAccess{Part: part, ReadOnly: m.GetReadOnly()}.Encode(), true)
 	if f := realmnode.ChangeFault(ctx, r, err, "nothing was changed, or it is not known whether it was"); f != nil {

@@ -198,10 +198,6 @@ func (sw *Switcher) judgeCluster(ctx context.Context, h *hosted.Service, v *cata
 		return next, false
 	}
 	if !slices.Equal(want, have) {
-		if why := sw.Peers.Lacking(ctx, peers.FeatureReadOnly, c.Servers(), peers.AskIfNeeded).Until(); why != "" {
-			logger.Warn("the cluster does not become read-only or read-write until " + why)
-			return next, false
-		}
 		command := &statepb.Access{Revision: v.Revision, Changes: v.Changes, Time: now.UnixNano()}
 		for _, s := range want {
 			command.ReadOnly = append(command.ReadOnly, &statepb.ReadOnlyStore{Store: s.Store, Until: s.Until, Why: s.Why})

@@ -10,7 +10,6 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/hosted"
@@ -34,17 +33,9 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 	}
 	var notes []string
 	for _, x := range rematched {
-		if err := r.rematch(ctx, h, c, x); err != nil {
+		if err := rematch(ctx, h, x); err != nil {
 			notes = append(notes, fmt.Sprintf("durable %s still has its old matcher: %s; it is tried again", x.Durable.Name, fault.Of(err).Text))
 			break // the others would fail for the same reason
-		}
-	}
-	var later string
-	if slices.ContainsFunc(list, func(u store.Unplaced) bool { return u.Conflict == "" }) {
-		if suspended {
-			later = "while " + fault.SuspendedText(c.Name)
-		} else if why := r.Peers.Lacking(ctx, peers.FeatureAdoptDurable, c.Servers(), peers.AskAlways).Until(); why != "" {
-			later = "until " + why
 		}
 	}
 	for _, u := range list {
@@ -53,8 +44,8 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 		case u.Conflict != "":
 			notes = append(notes, fmt.Sprintf("%s: %s; define it as it is, or under another name", what, u.Conflict))
 			continue
-		case later != "":
-			notes = append(notes, fmt.Sprintf("%s: the definition cannot adopt it %s", what, later))
+		case suspended:
+			notes = append(notes, fmt.Sprintf("%s: the definition cannot adopt it while %s", what, fault.SuspendedText(c.Name)))
 			continue
 		}
 		result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, u.Adopt))
@@ -77,12 +68,8 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 	h.Unadopted.Store(&notes)
 }
 
-// rematch gives a durable the matcher of the deployed definition. The cluster has overlooked it if an earlier definition
-// was still under way when deploy looked whether this one needs a level.
-func (r *Reconciler) rematch(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, x *statepb.AdoptDurable) error {
-	if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+x.Durable.Name); err != nil {
-		return err
-	}
+// rematch gives a durable the matcher of the deployed definition. A cluster below level 2 has overlooked it.
+func rematch(ctx context.Context, h *hosted.Service, x *statepb.AdoptDurable) error {
 	result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, x))
 	if err == nil && result.Code != store.OK {
 		return fault.OfResult(result)

@@ -7,10 +7,8 @@ import (
 	"sync"
 	"time"
 
-	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/internal/base/translate"
@@ -27,6 +25,9 @@ const deploysAtOnce = 32
 // deployAll proposes new definitions to the clusters that this server leads. It also
 // has saved states loaded into unused clusters, if the server was started with --load.
 func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+	if v.Level < cluster.MinimumLevel {
+		return // the realm rises first
+	}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, deploysAtOnce)
 	for _, h := range list {
@@ -41,6 +42,10 @@ func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hos
 		slots <- struct{}{}
 		wg.Go(func() {
 			defer func() { <-slots }()
+			if err := r.rise(ctx, h, v); err != nil {
+				r.Process.Logger.Warn("level not raised", "cluster", h.Known.Name, "err", err)
+				return
+			}
 			r.deploy(ctx, h, v, v.ClusterByID(h.Cluster))
 			r.loadSaved(ctx, h, v.ClusterByID(h.Cluster))
 			r.Transfer.TakeStores(ctx, h, v, v.ClusterByID(h.Cluster))
@@ -62,18 +67,14 @@ func (r *Reconciler) loadSaved(ctx context.Context, h *hosted.Service, c *catalo
 func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
 	revision := v.Revision
 	definition := translate.Deployment(revision, c)
-	rules, define := translate.RuleSet(v, c)
+	rules := translate.RuleSet(v, c)
 	var have uint64
 	waits := false // the definition has to wait until the cluster is resumed
 	revives := false
-	var rematched []*statepb.AdoptDurable
 	if err := h.Group.Do(ctx, func(cluster.Now) {
 		have = h.Machine.Revision()
 		revives = v.Forced() && revivesStore(h.Machine.Machine, c)
 		waits = h.Machine.Suspended() && h.Machine.Deletes(definition, rules)
-		if v.Level >= catalog.LevelQueues {
-			rematched = h.Machine.Rematched(definition)
-		}
 	}); err != nil {
 		return
 	}
@@ -89,40 +90,23 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	if have == 0 && h.Judged.Load() == nil && readonly.Limited(v, c) {
 		return // clients may not use the stores before it is known which are read-only
 	}
-	if have == 0 {
-		if err := r.beginAtRealmLevel(ctx, h, v, c); err != nil {
-			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
-			return
-		}
-		if !r.beginsSuspended(ctx, h, v, c) {
-			return
-		}
+	if have == 0 && !r.beginsSuspended(ctx, h, v, c) {
+		return
 	}
 	if have == 0 && c.Epoch > 0 {
-		kept, err := r.Transfer.WithDeparting(ctx, v, c)
-		if err != nil {
-			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
-			return
-		}
+		kept := r.Transfer.WithDeparting(ctx, v, c)
 		if len(kept.Stores) > len(c.Stores) { // the definition itself deletes these stores later
 			c, revision = kept, revision-1
 			definition = translate.Deployment(revision, c)
-			rules, define = translate.RuleSet(v, c)
+			rules = translate.RuleSet(v, c)
 		}
 	}
-	if err := errors.Join(r.reachLevel(ctx, h, c, definition, rules, rematched), r.floorTokens(ctx, h, v, c, definition)); err != nil {
+	needs := max(store.LevelOfMatchers(definition), store.LevelOfRules(rules))
+	if err := errors.Join(r.Finder.TargetOf(c, h).ReachLevel(ctx, needs, "the definition"), floorTokens(ctx, h, v, definition)); err != nil {
 		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
 		return
 	}
-	command := store.AppendDeploy(nil, definition)
-	if define {
-		if why := r.Peers.Lacking(ctx, peers.FeatureDurables, c.Servers(), peers.AskAlways).Until(); why != "" {
-			r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "until", why)
-			return
-		}
-		command = store.AppendDefine(nil, definition, rules)
-	}
-	result, err := r.proposeDefinition(ctx, c, h, command, have == 0, revives)
+	result, err := r.proposeDefinition(ctx, c, h, store.AppendDefine(nil, definition, rules), have == 0, revives)
 	switch {
 	case err != nil:
 		r.Process.Logger.Warn("definition not deployed", "cluster", c.Name, "revision", v.Revision, "err", err)
@@ -135,46 +119,19 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	}
 }
 
-// beginAtRealmLevel gives a cluster without a definition the level of its realm. If some of its servers run an earlier
-// release, the cluster gets the newest level that they know.
-func (r *Reconciler) beginAtRealmLevel(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) error {
-	for level := uint32(v.Level); level > 0; level-- {
-		why, err := r.Realm.BarsLevel(ctx, level, c.ReplicaServers())
-		if err != nil {
-			return err
-		}
-		if why == "" {
-			_, err = submit.One[store.Result](ctx, h.Group, store.AppendRaise(nil, store.Level(level)))
-			return err
-		}
-		r.Process.Logger.Warn("the cluster begins below the level of its realm", "cluster", c.Name, "level", level, "why", why)
+// rise gives a new cluster the level of its realm, and one with old data the minimum level.
+func (r *Reconciler) rise(ctx context.Context, h *hosted.Service, v *catalog.View) error {
+	var have store.Level
+	var defined bool
+	if err := h.Group.Do(ctx, func(cluster.Now) { have, defined = h.Machine.Level(), h.Machine.Revision() > 0 }); err != nil {
+		return err
 	}
-	return nil
-}
-
-// reachLevel raises the level of a cluster as far as its definition needs. Below that, the cluster would refuse
-// operators and the rules of queues, and overlook links, the key unwanted, and new matchers.
-func (r *Reconciler) reachLevel(ctx context.Context, h *hosted.Service, c *catalog.ClusterView, definition *statepb.Deploy,
-	rules *statepb.RuleSet, rematched []*statepb.AdoptDurable) error {
-	t := r.Finder.TargetOf(c, h)
-	if level, name := store.LevelOfMatchers(definition); level > 0 {
-		if err := t.ReachLevel(ctx, level, "the matcher of durable "+name); err != nil {
-			return err
-		}
-	}
-	if level := store.LevelOfRules(rules); level > 0 {
-		return t.ReachLevel(ctx, level, "a rule of the definition")
-	}
-	if len(rematched) > 0 {
-		return t.ReachLevel(ctx, store.LevelQueues, "the new matcher of durable "+rematched[0].Durable.Name)
-	}
-	if i := slices.IndexFunc(c.Stores, func(s catalog.StoreView) bool { return s.RefuseUnwanted }); i >= 0 {
-		return t.ReachLevel(ctx, store.LevelUnwanted, "the key unwanted of store "+c.Stores[i].Name)
-	}
-	for i := range c.Stores {
-		if pairs := c.Stores[i].Outgoing; len(pairs) > 0 {
-			return t.ReachLevel(ctx, store.LevelLinks, "link "+pairs[0].Link)
-		}
+	switch {
+	case defined && have < cluster.MinimumLevel:
+		return r.Finder.TargetOf(v.ClusterByID(h.Cluster), h).ReachLevel(ctx, cluster.MinimumLevel, "this version")
+	case !defined && have < store.Level(v.Level):
+		_, err := submit.One[store.Result](ctx, h.Group, store.AppendRaise(nil, store.Level(v.Level)))
+		return err
 	}
 	return nil
 }

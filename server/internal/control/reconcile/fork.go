@@ -46,7 +46,7 @@ func revivesStore(m *store.Machine, c *catalog.ClusterView) bool {
 	})
 }
 
-// withFork puts a definition into a fork, if the cluster can have one. After an error the leader tries again.
+// withFork puts a definition into a fork. After an error the leader tries again.
 func (r *Reconciler) withFork(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, definition []byte) ([]byte, error) {
 	logger := r.Process.Logger.With("cluster", c.Name, "epoch", c.Epoch)
 	fork := &statepb.Fork{Definition: definition}
@@ -61,26 +61,10 @@ func (r *Reconciler) withFork(ctx context.Context, c *catalog.ClusterView, h *ho
 			fork.Floors = append(fork.Floors, &statepb.EpochFloor{Store: st.ID, Epoch: uint32(floor)})
 		}
 	}
-	t := r.Finder.TargetOf(c, h)
-	var level store.Level
 	if err := h.Group.Do(ctx, func(now cluster.Now) {
-		level, fork.TokenFloor = h.Machine.Level(), uint64(time.Unix(0, now.Wall).Add(tokenLead).UnixMicro())
+		fork.TokenFloor = uint64(time.Unix(0, now.Wall).Add(tokenLead).UnixMicro())
 	}); err != nil {
 		return nil, err
-	}
-	if level < store.LevelFork {
-		why, err := r.Transfer.CannotFork(ctx, c)
-		if err != nil {
-			return nil, err
-		}
-		if why != "" {
-			logger.Warn("the stores use the ids of lost messages again, because the cluster stays at level 0", "why", why)
-			return definition, nil
-		}
-		if _, err := t.Propose(ctx, store.AppendRaise(nil, store.LevelFork)); err != nil {
-			return nil, err
-		}
-		r.Process.NoteRaised(c.Name, uint32(store.LevelFork), "new ids after a loss")
 	}
 	return store.AppendFork(nil, fork), nil
 }

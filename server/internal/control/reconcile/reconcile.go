@@ -68,9 +68,10 @@ func New(o Options) *Reconciler { return &Reconciler{Options: o, claimTimeout: c
 // Run reconciles until ctx ends: whenever the realm changes or this server becomes a
 // leader, and periodically to retry what failed.
 func (r *Reconciler) Run(ctx context.Context) {
-	var reopening sync.WaitGroup
-	defer reopening.Wait()
-	reopening.Go(func() { r.reopenStores(ctx) })
+	var beside sync.WaitGroup
+	defer beside.Wait()
+	beside.Go(func() { r.reopenStores(ctx) })
+	beside.Go(func() { r.Realm.Rise(ctx) })
 	timer := time.NewTimer(hosted.PassEvery)
 	defer timer.Stop()
 	for {
@@ -83,7 +84,6 @@ func (r *Reconciler) Run(ctx context.Context) {
 				tellGates(v, list)
 				hosted.WatchStandbys(ctx, v, list)
 				r.WakeLinks.Send() // a lone service may lead before it is in the table
-				r.noteRaised(ctx, v, list)
 				r.Repair.Pass(ctx, v, list)
 				r.Transfer.Tidy(v)
 				r.deployAll(ctx, v, withoutHeld(list))
@@ -275,9 +275,6 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 		if h.Durability == realm.Async {
 			log.Sync() // so a power loss cannot hide this leader: see package repair, doubt.go
 		}
-		if svc.ExtendedDurables() {
-			r.Peers.Announced.Infer(c.Servers(), peers.FeatureDurables)
-		}
 		r.WakeReconciler.Send()
 		r.WakeReadOnly.Send()
 		r.WakeLinks.Send()
@@ -285,8 +282,6 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 	}
 	r.Upkeep.Attend(h, &svc.Hooks)
 	r.Attend(&svc.Hooks, log)
-	svc.MayHold = func() bool { return r.Finder.KnowsDurables(c.ID) }
-	r.allowRaises(svc, c)
 	svc.Patience = func() int64 { return int64(cmp.Or(r.Realm.View().ClusterByID(c.ID), c).Tuning.ClientTimeout) }
 	svc.OnReadOnly = func(entry uint64, list []store.ReadOnlyStore) {
 		h.ReadOnly.Store(&hosted.ReadOnlyStoresSince{Entry: entry, List: list})
@@ -338,30 +333,3 @@ func rank(c *catalog.ClusterView, replica uint64) int {
 
 // gaveUp reports whether the replica still runs, or has failed, and must not run again.
 func gaveUp(h *hosted.Service) bool { return h.Group != nil && h.Log.MayHaveForgotten() != nil }
-
-// allowRaises lets the service of a cluster raise the level when a command needs it.
-func (r *Reconciler) allowRaises(svc *service.Service, c *catalog.ClusterView) {
-	svc.MayRaise = func(level store.Level) bool {
-		now := r.Realm.View().ClusterByID(c.ID)
-		return now != nil && r.Realm.LevelAwaits(uint32(level)) == "" &&
-			len(r.Peers.Lacking(context.Background(), peers.FeatureLevel(uint32(level)), now.ReplicaServers(), peers.AskNever)) == 0
-	}
-	svc.OnRaised = func(level store.Level, what string) { r.Process.NoteRaised(c.Name, uint32(level), what) }
-}
-
-// noteRaised ends a hold that has come too late, because a replica here is above level 0. The format of its directory
-// says that only after the next checkpoint.
-func (r *Reconciler) noteRaised(ctx context.Context, v *catalog.View, list []*hosted.Service) {
-	if len(r.Peers.Holding(v)) == 0 {
-		return
-	}
-	for _, h := range list {
-		if h.Running() {
-			_ = h.Group.Do(ctx, func(cluster.Now) { // the next pass looks again
-				if h.Machine.Level() > 0 {
-					r.Peers.Raised.Store(true)
-				}
-			})
-		}
-	}
-}

@@ -8,18 +8,14 @@ import (
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/state/hosted"
-	"github.com/perdure/perdure/store"
 )
 
 // floorTokens gives a definition the realm's floor of tokens, if a site was ever promoted. Above that floor, tokens
 // count on by one and do not follow the clock. So the clock is added here: a cluster that is new, formed again or
 // restored then continues above all tokens that a lost log has given.
-func (r *Reconciler) floorTokens(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView, definition *statepb.Deploy) error {
+func floorTokens(ctx context.Context, h *hosted.Service, v *catalog.View, definition *statepb.Deploy) error {
 	if v.TokenFloor() == 0 {
 		return nil
-	}
-	if err := r.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelFork, "the tokens after a promotion"); err != nil {
-		return err
 	}
 	return h.Group.Do(ctx, func(now cluster.Now) {
 		definition.TokenFloor = v.TokenFloor() + uint64(time.Unix(0, now.Wall).Add(tokenLead).UnixMicro())

@@ -13,7 +13,6 @@ import (
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 )
@@ -72,13 +71,6 @@ func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h
 func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
 	members := rp.settledMembers(ctx, c)
 	o := lostquorum.Assess(seatsOf(c), members)
-	if why := rp.Peers.Lacking(ctx, peers.FeatureReadmit, c.Servers(), peers.AskAlways).Until(); why != "" && !o.Dead {
-		why = "returns with a new replica when " + why
-		if c.Durability == realm.Memory {
-			why += "; save the cluster before you restart them, because they lose its messages"
-		}
-		return why
-	}
 	switch {
 	case c.Beginning != nil: // the logs may end in different eras, and only an operator can accept that
 		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
@@ -118,20 +110,6 @@ const noMajority = findings.NoReturn + "the cluster has lost its majority; if al
 
 // beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
 func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {
-	servers := map[uint64]string{}
-	for _, srv := range v.Servers {
-		if srv.Core {
-			servers[srv.ID] = srv.Name
-		}
-	}
-	for _, svc := range c.Present() {
-		if servers[svc.ServerID] = svc.ServerName; slices.Contains(missing, svc.ReplicaID) {
-			delete(servers, svc.ServerID) // it is gone, also as a core server
-		}
-	}
-	if names := rp.Peers.Lacking(ctx, peers.FeatureFormAgain, servers, peers.AskAlways); len(names) > 0 {
-		return "servers do not answer, or must be upgraded first: " + strings.Join(names, ", ")
-	}
 	if why := rp.outOfDate(ctx, v); why != "" {
 		return why
 	}

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/perdure/perdure/internal/findings"
@@ -208,15 +207,6 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 		if err := rp.copying(ctx, c, h, m.Seat); err != nil {
 			return realmnode.Readmitted{}, err
 		}
-	}
-	others := map[uint64]string{}
-	for _, svc := range c.All() {
-		if svc.ServerID != server {
-			others[svc.ServerID] = svc.ServerName
-		}
-	}
-	if names := rp.Peers.Lacking(ctx, peers.FeatureReadmit, others, peers.AskAlways); len(names) > 0 {
-		return realmnode.Readmitted{}, fmt.Errorf("a new replica needs all servers of cluster %s; these do not answer, or must be upgraded first: %s", c.Name, strings.Join(names, ", "))
 	}
 	h.Group.Place(hosted.Members(c))
 	var id uint64

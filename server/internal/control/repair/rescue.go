@@ -175,11 +175,6 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	}
 	defer rp.saving.End(c.ID)
 	saved := rescued{StateHash: c.StateHash, Suspended: c.Suspended}
-	ending, err := rp.lastPlace(ctx, c)
-	if err != nil {
-		return rescued{}, err
-	}
-	m.Doubt = m.Doubt && ending != nil // an earlier release cannot load a state with forks
 	err = rp.aloneFor(ctx, c, h, m, func(h *hosted.Service) error {
 		// If the present epoch has not loaded its state yet, the next one begins with that.
 		began, err := began(ctx, c, h)
@@ -195,7 +190,7 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		}
 		saved.File = states.FileOfEpoch(c.Name, h.Name, c.Epoch+1)
 		t := rp.Transfer.StateTarget(c, h)
-		t.Ending = ending
+		t.Ending = &store.Place{Realm: rp.Realm.ID(), Cluster: c.ID, Epoch: c.Epoch}
 		saved.StateHash, err = rp.States.SaveLast(ctx, t, saved.File)
 		return err
 	})
@@ -461,13 +456,4 @@ func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list 
 func began(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) (loaded bool, err error) {
 	err = h.Group.Do(ctx, func(cluster.Now) { loaded = c.StateHash == "" || h.Machine.LastLoad() != 0 })
 	return loaded, err
-}
-
-// lastPlace returns the place of a cluster whose epoch ends, if its stores can keep their lineages in the
-// next one. Otherwise it returns nil: an earlier release could not read a state with lineages.
-func (rp *Repairer) lastPlace(ctx context.Context, c *catalog.ClusterView) (*store.Place, error) {
-	if why, err := rp.Transfer.CannotFork(ctx, c); err != nil || why != "" {
-		return nil, err
-	}
-	return &store.Place{Realm: rp.Realm.ID(), Cluster: c.ID, Epoch: c.Epoch}, nil
 }

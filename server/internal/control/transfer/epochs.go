@@ -20,19 +20,11 @@ func EpochsOf(c *catalog.ClusterView, st *catalog.StoreView) int {
 	return (int(c.Epoch) + int(st.Epochs)) * store.EpochGap
 }
 
-// CannotFork returns why a cluster cannot have the level of forks, or "". After an error the caller asks again.
-func (tr *Transfer) CannotFork(ctx context.Context, c *catalog.ClusterView) (why string, err error) {
-	return tr.Realm.BarsLevel(ctx, uint32(store.LevelFork), c.Servers())
-}
-
 // reserveTokens makes sure that the realm's floor of tokens is not below that of a state from another realm.
 // Otherwise tokens would fall if the cluster lost the load, or if its other site were promoted.
 func (tr *Transfer) reserveTokens(ctx context.Context, t *route.Target, file *statefile.Manifest) error {
 	if tr.Realm.View().ReachesToken(file.LastToken) {
 		return nil
-	}
-	if err := tr.Realm.ReachRealmLevel(ctx, catalog.LevelSites, "recording the tokens of a saved state"); err != nil {
-		return err
 	}
 	switch r, err := tr.Realm.Submit(ctx, catalog.RaiseTokens{Token: file.LastToken}.Encode(), true); {
 	case err != nil:
@@ -61,15 +53,7 @@ func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *st
 	}); err != nil || base < int(c.EpochBase)+store.EpochGap {
 		return err
 	}
-	err := tr.Realm.ReachRealmLevel(ctx, catalog.LevelReserveEpochs, "recording the epochs of a saved state")
-	if f := (*fault.Fault)(nil); errors.As(err, &f) && f.Reason == perdurepb.Reason_REASON_INVALID_ARGUMENT {
-		tr.Process.Logger.Warn("the stores may use ids again if the cluster loses this load", "cluster", c.Name, "err", err)
-		return nil
-	}
-	var r catalog.Result
-	if err == nil {
-		r, err = tr.Realm.Submit(ctx, catalog.ReserveEpochs{Cluster: c.ID, Epoch: c.Epoch, Base: uint16(min(base, math.MaxUint16))}.Encode(), true)
-	}
+	r, err := tr.Realm.Submit(ctx, catalog.ReserveEpochs{Cluster: c.ID, Epoch: c.Epoch, Base: uint16(min(base, math.MaxUint16))}.Encode(), true)
 	if err == nil && r.Code != catalog.OK {
 		err = errors.New(r.Detail)
 	}

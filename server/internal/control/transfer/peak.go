@@ -20,7 +20,7 @@ import (
 // The commit of a load makes each member write the whole state in one step. A member without the memory for that dies,
 // and dies again at each start. So the leader asks all members first.
 //
-// Invariant: the leader proposes no commit that a member has refused. A server that does not answer, or runs an earlier release, refuses none.
+// Invariant: the leader proposes no commit that a member has refused. A server that does not answer, or runs release 0.6, refuses none.
 //
 // Example: two members have 1 GiB, and the third has 240 MiB. The third refuses a state of 150 MiB with delays, and nothing is loaded.
 

@@ -77,7 +77,6 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			return submit.One[store.Result](ctx, h.Group, command)
 		},
 		LacksMemory: func(ctx context.Context) (string, error) { return tr.lacksMemory(ctx, t) },
-		Extended:    func(ctx context.Context) error { return tr.Finder.RequireDurables(ctx, c) },
 		Reserve: func(ctx context.Context, file *statefile.Manifest, stores []*statepb.LoadTarget, floor uint32) error {
 			return tr.reserveEpochs(ctx, t, file, stores, floor)
 		},
@@ -85,7 +84,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 			if !dry {
 				return t.ReachLevel(ctx, level, what)
 			}
-			if f := tr.Realm.RefusesLevel(ctx, uint32(level), c.ReplicaServers(), what); f != nil {
+			if f := tr.Realm.RefusesLevel(ctx, uint32(level), what); f != nil {
 				return f
 			}
 			return nil

@@ -71,7 +71,7 @@ type moveAnswer struct {
 	File    string `json:"file"`
 	Hash    string `json:"hash"`
 	Why     string `json:"why"` // it was not sealed, or not saved
-	// Stores has all stores of the part that have their data. It is nil if the server runs release 0.4 or older.
+	// Stores has all stores of the part that have their data.
 	Stores map[uint64]bool `json:"stores"`
 }
 
@@ -135,9 +135,6 @@ func (tr *Transfer) sealStore(ctx context.Context, t *route.Target, m MoveQuesti
 	}
 	if err := t.Do(ctx, look); err != nil || a.Sealed || name == "" {
 		return name, err
-	}
-	if err := t.ReachLevel(ctx, store.LevelSeal, "the move of store "+name); err != nil {
-		return "", err
 	}
 	if _, err := t.Propose(ctx, store.AppendSeal(nil, m.Store, m.Revision)); err != nil {
 		return "", err
@@ -234,9 +231,6 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 		return nil
 	case saved.Hash == "":
 		return errors.New(cmp.Or(saved.Why, "its leader did not save it"))
-	case !saved.Sealed:
-		srv, _ := tr.Realm.View().ServerByID(server)
-		return fmt.Errorf("server %s leads %s, and runs an earlier release, which cannot seal the store; upgrade that server", srv.Name, from.Name)
 	}
 	file := saved.File
 	if server != tr.Process.ServerID() {
@@ -251,9 +245,6 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 	defer tr.Services.Occupied.Begin(c.ID, "loaded")()
 	if f := tr.Finder.TargetOf(c, h).Held(); f != nil {
 		return f
-	}
-	if err := tr.Finder.TargetOf(c, h).ReachLevel(ctx, store.LevelLineage, "the move of store "+st.Name); err != nil {
-		return err
 	}
 	// A new part is not suspended yet, and may have other stores.
 	ran := !h.Suspended.Load()
@@ -285,7 +276,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 
 // endMoves tells the realm which stores the part that h leads has deleted after their move.
 func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
-	if v.Level < catalog.LevelMove || len(v.Departed(c.ID)) == 0 || h.Revision.Load() < v.Revision || !tr.ending.Begin(c.ID) {
+	if len(v.Departed(c.ID)) == 0 || h.Revision.Load() < v.Revision || !tr.ending.Begin(c.ID) {
 		return
 	}
 	tr.Process.Go(func() {
@@ -401,7 +392,7 @@ func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.V
 
 // WithDeparting returns a part with the stores that have left it, and are not known to have arrived. A part
 // that is formed again begins with these, too. So it loads their messages, and their ids continue behind a fork.
-func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catalog.ClusterView) (*catalog.ClusterView, error) {
+func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catalog.ClusterView) *catalog.ClusterView {
 	kept := *c
 	kept.Stores = slices.Clone(c.Stores)
 	survey := tr.Survey()
@@ -412,13 +403,7 @@ func (tr *Transfer) WithDeparting(ctx context.Context, v *catalog.View, c *catal
 			kept.Stores = append(kept.Stores, st)
 		}
 	}
-	if len(kept.Stores) == len(c.Stores) {
-		return c, nil
-	}
-	if why, err := tr.CannotFork(ctx, c); err != nil || why != "" {
-		return c, err // these servers could not seal the stores, so they would never leave
-	}
-	return &kept, nil
+	return &kept
 }
 
 // LateStore returns a store that is on its way into a cluster or out of it, or nil. It leaves out a store whose old

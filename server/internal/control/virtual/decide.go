@@ -251,10 +251,6 @@ func (c queueCall) ensure(ctx context.Context, m *perdurepb.SubscribeOpen) error
 	if !isBuffer || m.GetMatcher() != b.Matcher() || m.GetRules() != "" || b.HasDelayed() && m.GetKind() != perdurepb.Kind_KIND_SHARED {
 		return c.open(ctx, m)
 	}
-	if uint32(c.finder.Realm.View().Level) < uint32(store.LevelLetters) {
-		return refusal("virtual host %s takes waiting dead letters from level %d on; run perdure realm upgrade, or export each queue with --durable",
-			c.name, store.LevelLetters)
-	}
 	return nil
 }
 

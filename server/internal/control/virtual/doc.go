@@ -5,7 +5,7 @@
 //
 // The invariant: no call of a client separates a queue from its messages, or stores or drops a dead letter without the gateways.
 // A call acts on the queue, or its refusal names the command that does.
-// The keeper is the identity of the gateways of all releases, and may do all but send outdated rules.
+// The keeper is the identity of the gateways, and may do all but send outdated rules.
 //
 // The three stores share one log. So the server reads the topology from its own state machine, and needs no gateway for a decision.
 //

@@ -85,7 +85,7 @@ func refusal(format string, args ...any) *fault.Fault {
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, format, args...)
 }
 
-// withReason gives a refusal the reason with which release 0.4.0 has refused the same call.
+// withReason gives a refusal another reason.
 func withReason(reason perdurepb.Reason, f *fault.Fault) *fault.Fault {
 	return fault.Newf(reason, "%s", f.Text)
 }

@@ -31,8 +31,7 @@ func (hs *Hosts) IsOptimistic(endpoint string, m *perdurepb.Transaction) bool {
 // InvalidateRoutes adds the deletion of topology.RoutesKey to a transaction that changes a topology, if its writer does not know that key.
 // Optimistic publishes with the old routes would otherwise still succeed. Each change has a condition on the head.
 //
-// It adds nothing while the key does not exist, as below level 3. A leader of release 0.4.0 may get the same transaction then, and
-// the session recognizes that repeat only if both leaders translate it alike.
+// It adds nothing while the key does not exist.
 func (hs *Hosts) InvalidateRoutes(ctx context.Context, t *route.Target, m *perdurepb.Transaction) error {
 	var seen []*host
 	for _, post := range m.GetPosts() {

@@ -13,7 +13,7 @@ import (
 )
 
 // A server that hears no leader cannot tell an election from a broken way to the leader. So it asks the voters that
-// it reaches. It asks only while it lacks the connection to a voter. Servers up to release 0.4.0 do not answer.
+// it reaches. It asks only while it lacks the connection to a voter.
 
 const (
 	// callTime bounds the calls to other servers, and askPause follows each round of them.

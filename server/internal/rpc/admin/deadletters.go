@@ -74,7 +74,7 @@ func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.L
 	b := &letterBox{admin: adm, target: t, which: which, next: message.ID(max(which.GetNextId(), 1)), until: message.ID(which.GetUntilId())}
 	matcher := which.GetMatcher()
 	if which.GetReason() != "" {
-		matcher = strings.TrimPrefix(matcher, "+") // the mark keeps earlier servers from ignoring the reason
+		matcher = strings.TrimPrefix(matcher, "+") // clients put this mark before a matcher with a reason
 	}
 	if b.matcher, err = message.ParseMatcher(translate.OrAll(matcher)); err != nil {
 		return nil, err

@@ -5,6 +5,7 @@ import (
 	"maps"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
@@ -12,7 +13,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// RaiseLevel implements perdurepb.AdminServer. Only the realm group rises against a hold. Its clusters may then follow.
+// RaiseLevel implements perdurepb.AdminServer. A cluster rises to the level of its realm.
 func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest) (*perdurepb.RaiseLevelResponse, error) {
 	what := "an operator's upgrade" + guard.By(ctx)
 	if m.GetCluster() == "" {
@@ -23,7 +24,7 @@ func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest
 		return nil, fault.Of(err)
 	}
 	var before store.Level
-	level := store.Level(adm.Realm.LevelOfClusters(ctx))
+	level := store.Level(adm.Realm.LevelFor(ctx, cluster.NewestLevel))
 	if err = t.Do(ctx, func(svc *service.Service) { before = svc.Level() }); err == nil {
 		err = t.ReachLevel(ctx, level, what)
 	}
@@ -52,8 +53,10 @@ func (adm *Admin) raiseRealm(ctx context.Context, what string) (*perdurepb.Raise
 	for i := range v.Clusters {
 		maps.Copy(servers, v.Clusters[i].ReplicaServers())
 	}
-	if f := adm.Peers.LackLevel(ctx, uint32(catalog.NewestLevel), servers, "the upgrade"); f != nil {
-		return nil, f
+	if v.Level < catalog.NewestLevel { // a repeat waits for no server
+		if f := adm.Peers.LackLevel(ctx, uint32(catalog.NewestLevel), servers, "the upgrade"); f != nil {
+			return nil, f
+		}
 	}
 	if err := adm.Realm.RaiseRealm(ctx, catalog.NewestLevel, what); err != nil {
 		return nil, fault.Of(err)

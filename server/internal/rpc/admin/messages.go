@@ -58,9 +58,6 @@ func (adm *Admin) purgeMessages(ctx context.Context, t *route.Target, m *perdure
 			r.Messages = found.Messages
 			return nil
 		}
-		if err := adm.Finder.RequireDurables(ctx, t.Cluster); err != nil {
-			return err
-		}
 		done, err := submit.One[store.Result](ctx, t.Service.Group, found.AppendPurge(nil))
 		if err != nil {
 			return err

@@ -28,9 +28,6 @@ func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdur
 	if m.GetDurable() != "" {
 		err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { purge.Store, purge.Durable = 0, d.ID() })
 	}
-	if err == nil {
-		err = adm.Finder.RequireDurables(ctx, t.Cluster)
-	}
 	var n uint64
 	if err == nil {
 		n, err = purgeInPieces(ctx, t, purge)

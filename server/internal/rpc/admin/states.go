@@ -42,12 +42,7 @@ func (adm *Admin) SaveCluster(m *perdurepb.SaveClusterRequest, stream grpc.Serve
 		if err != nil {
 			return err
 		}
-		definition := translate.Deployment(v.Revision, t.Cluster)
-		if rules, define := translate.RuleSet(v, t.Cluster); define {
-			target.Definition = store.AppendDefine(nil, definition, rules)
-		} else {
-			target.Definition = store.AppendDeploy(nil, definition)
-		}
+		target.Definition = store.AppendDefine(nil, translate.Deployment(v.Revision, t.Cluster), translate.RuleSet(v, t.Cluster))
 	}
 	if m.GetService() == "" { // no other server can save a named service
 		target.Hung = t.Hung

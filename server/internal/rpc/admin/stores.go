@@ -247,12 +247,6 @@ func (adm *Admin) DeleteIdleDurable(ctx context.Context, m *perdurepb.DeleteIdle
 	if err != nil {
 		return nil, fault.Of(err)
 	}
-	if err = t.Confirm(ctx); err == nil { // a deposed leader may lack the durable
-		err = t.ReachLevel(ctx, store.LevelQueues, "the deletion of idle durable "+m.GetDurable())
-	}
-	if err != nil {
-		return nil, t.Fault(err)
-	}
 	return adm.deleteDurable(ctx, t, m.GetDurable(), func(id uint64) []byte { return store.AppendDeleteIdle(nil, id, m.GetMatched()) })
 }
 
@@ -286,9 +280,7 @@ func (adm *Admin) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableReq
 		err = fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s keeps the newest value of each key, and cannot be paused; make its store read-only to stop changes", m.GetDurable())
 	}
 	if err == nil && paused != m.GetPaused() {
-		if err = adm.Finder.RequireDurables(ctx, t.Cluster); err == nil {
-			_, err = t.Propose(ctx, store.AppendPause(nil, id, m.GetPaused()))
-		}
+		_, err = t.Propose(ctx, store.AppendPause(nil, id, m.GetPaused()))
 	}
 	if err != nil {
 		return nil, t.Fault(err)
@@ -307,19 +299,11 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 	if m.GetFrom() == nil {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "say from which message durable %s is rewound: an id or a time", m.GetDurable())
 	}
-	id, needs := uint64(0), ""
-	err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Service, d store.Durable) {
-		id, needs = d.ID(), svc.RewindNeeds(d.ID(), translate.Start(m.GetFrom()))
-	})
+	var id uint64
+	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { id = d.ID() })
 	var start *statepb.Start
 	if err == nil {
 		start, err = t.CheckStart(ctx, m.GetFrom())
-	}
-	if err == nil {
-		err = adm.Finder.RequireDurables(ctx, t.Cluster)
-	}
-	if err == nil && needs != "" {
-		err = t.ReachLevel(ctx, store.LevelRewind, needs)
 	}
 	var r store.Result
 	if err == nil {

@@ -1,13 +1,9 @@
 package link
 
 import (
-	"context"
 	"slices"
 
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
 
@@ -31,22 +27,4 @@ func trailOf(v *catalog.View, o store.Origin, trail []string) []string {
 		}
 	}
 	return nil
-}
-
-// takesBelated returns an error below store.LevelBelated, because a replica of release 0.4.0 would stop at such a command.
-func (in *inbound) takesBelated(ctx context.Context) error {
-	if in.level < store.LevelBelated {
-		if err := in.readLevel(ctx); err != nil {
-			return err
-		}
-	}
-	if in.level < store.LevelBelated {
-		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "store %s takes the recovered messages of store %s only at level %d; run perdure realm upgrade",
-			in.target.Store.Name, in.target.Source, store.LevelBelated)
-	}
-	return nil
-}
-
-func (in *inbound) readLevel(ctx context.Context) error {
-	return in.target.Do(ctx, func(svc *service.Service) { in.level = svc.Level() })
 }

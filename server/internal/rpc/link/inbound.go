@@ -40,7 +40,6 @@ type inbound struct {
 	proposed atomic.Uint64 // commands
 	answered atomic.Uint64 // the same
 	watching atomic.Bool   // see watch
-	level    store.Level   // the cluster has at least this one; used by the receiver
 }
 
 // serve stores what the leader of a source sends, and returns why the stream ends.
@@ -91,9 +90,6 @@ func (in *inbound) open(ctx context.Context, keeping *service.Publisher) error {
 	if f := in.refuses(); f != nil {
 		return f
 	}
-	if err := t.ReachLevel(ctx, store.LevelLinks, "the link from store "+in.target.Source+" to store "+t.Store.Name); err != nil {
-		return err
-	}
 	var kept error
 	if err := t.Do(ctx, func(svc *service.Service) { kept = svc.Keep(keeping) }); err != nil {
 		return err
@@ -133,10 +129,7 @@ func (in *inbound) watch(ctx context.Context) {
 // and with it the stream.
 func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) error {
 	for {
-		delays, err := in.delaysOf(ctx, frame)
-		if err != nil {
-			return err
-		}
+		delays := frame.GetDelays()
 		for i, command := range frame.GetCommands() {
 			if err := in.check(ctx, command); err != nil {
 				return err
@@ -161,17 +154,6 @@ func (in *inbound) receive(ctx context.Context, frame *peerpb.LinkCommands) erro
 	}
 }
 
-// delaysOf returns the delays of a frame, if the cluster has their level.
-func (in *inbound) delaysOf(ctx context.Context, frame *peerpb.LinkCommands) (delays []*peerpb.LinkDelays, err error) {
-	if len(frame.GetDelays()) > 0 && in.level < store.LevelSteady {
-		err = in.readLevel(ctx)
-	}
-	if err != nil || in.level < store.LevelSteady {
-		return nil, err
-	}
-	return frame.GetDelays(), nil
-}
-
 // done returns the function that answers a command, which has n others before it. The source counts the answers.
 // So after a command without a result, no later one may get an answer.
 func (in *inbound) done(n uint64) func(store.Result, error) {
@@ -189,11 +171,6 @@ func (in *inbound) check(ctx context.Context, command []byte) error {
 	f, ok := store.DecodeForward(command)
 	if !ok || f.Store != in.target.Store.ID || f.From != in.target.Source {
 		return invalid("a command is not a Forward of its pair")
-	}
-	if f.Belated {
-		if err := in.takesBelated(ctx); err != nil {
-			return err
-		}
 	}
 	if len(f.Batch) == 0 {
 		return nil

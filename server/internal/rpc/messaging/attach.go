@@ -17,7 +17,6 @@ import (
 	"github.com/perdure/perdure/server/access"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
@@ -80,7 +79,7 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 		Sent:    func() message.ID { return message.ID(p.sent.Load()) },
 	}
 	if p.noLocal = open.GetNoLocal(); p.noLocal {
-		if err := p.mayRefuseLocal(ctx, d.kind); err != nil {
+		if err := p.mayRefuseLocal(d.kind); err != nil {
 			return nil, err
 		}
 	}
@@ -93,9 +92,8 @@ func (p *subscribeStream) open(ctx context.Context, open *perdurepb.SubscribeOpe
 		return nil, err
 	}
 	_, term := t.Service.Group.Leader()
-	p.rejects = len(p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskBriefly)) == 0
 	return &perdurepb.SubscribeOpened{
-		Rejects: p.rejects, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept,
+		Rejects: true, WaitsSince: since, Token: p.token, Resumed: p.sub.Resumes, Kept: p.sub.Kept,
 		Warnings:     t.Warnings(guard.CallerOf(ctx), open.GetMatcher(), d.matcher),
 		Subscription: p.sub.ID, DurableId: d.id, Durable: name, Kind: perdurepb.Kind(d.kind), Matcher: d.matcher, Rules: translate.RulesText(&d.rules),
 		Term: term, CreditMessages: credit.Messages, CreditBytes: credit.Bytes, Created: created, Store: t.Store.Name, Lineage: lineage, LastingLineage: p.lasting, FromId: uint64(p.from), NoLocal: p.noLocal,
@@ -133,7 +131,7 @@ type wish struct {
 	rules   realm.Rules
 }
 
-// wishOf checks the forms of a request. It removes the mark that keeps earlier servers from ignoring the rules.
+// wishOf checks the forms of a request. It removes the mark that clients put before a matcher with rules.
 func wishOf(open *perdurepb.SubscribeOpen, name string) (w wish, err error) {
 	if w.name, w.text = name, open.GetRules(); w.text != "" {
 		open.Matcher = strings.TrimPrefix(open.Matcher, "+")
@@ -277,9 +275,6 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 		return r, f
 	}
 	own, err := p.messaging.ownRules(t, &template, w.text)
-	if err == nil && len(own) > 0 {
-		err = t.ReachLevel(ctx, store.LevelOfOwn(own), "a durable with rules of its own")
-	}
 	start := translate.Start(open.GetFrom())
 	if err == nil && !kind.Keyed() && !deleted { // a subscriber whose durable has expired is told of its gap
 		start, err = t.CheckStart(ctx, open.GetFrom())
@@ -288,8 +283,8 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	if matcher != "" {
 		matcher = t.StoredMatcher(w.parsed, "")
 	}
-	if level := store.LevelOfMatcher(matcher); err == nil && level > 0 {
-		err = t.ReachLevel(ctx, level, "the matcher of durable "+name)
+	if err == nil {
+		err = t.ReachLevel(ctx, max(store.LevelOfOwn(own), store.LevelOfMatcher(matcher)), "a rule or the matcher of durable "+name)
 	}
 	if err != nil {
 		return r, err
@@ -297,14 +292,9 @@ func (p *subscribeStream) create(ctx context.Context, open *perdurepb.SubscribeO
 	create := &statepb.CreateDurable{
 		Store: t.Store.ID, Name: name, Kind: uint32(kind), Matcher: matcher, Prefetch: uint32(template.Prefetch), Template: template.Name,
 	}
-	command := store.AppendCreateDurable(nil, create)
+	command := store.AppendCreateDurableFrom(nil, create, start)
 	if len(own) > 0 {
 		command = store.AppendCreateOwnDurable(nil, create, start, own)
-	} else if start != nil || !kind.First() {
-		if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskAlways).Until(); why != "" {
-			return r, fault.Newf(perdurepb.Reason_REASON_NO_SUCH_DURABLE, "durable %s can be created when %s", name, why)
-		}
-		command = store.AppendCreateDurableFrom(nil, create, start)
 	}
 	r, err = p.messaging.budgets.propose(ctx, t, claimant{name: name, matcher: w.parsed}, command)
 	if r.Code == store.MatcherMismatch {

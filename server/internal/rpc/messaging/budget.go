@@ -131,7 +131,7 @@ func overBudget(t *route.Target, d claimant, now, with, others message.Cost) *fa
 	if d.changes {
 		done = "changed"
 	}
-	// Clients would retry STORE_FULL, and would take INVALID_MATCHER for the answer of an earlier version.
+	// Clients would retry STORE_FULL, and those of release 0.6 misread INVALID_MATCHER.
 	return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "durable %s was not %s, because the matchers of %s would cost too much: %s",
 		d.name, done, where, why)
 }

@@ -66,7 +66,6 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 	}
 	level := max(store.LevelOfOwn(c.Own), store.LevelOfMatcher(c.GetMatcher()))
 	if m.GetPolicies() != 0 {
-		level = max(level, store.LevelChangeIf)
 		c.Condition, err = msg.Virtual.OnPolicies(ctx, t, m.GetPolicies())
 		if err != nil {
 			return nil, err

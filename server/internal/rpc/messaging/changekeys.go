@@ -49,7 +49,7 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 		if post.GetDurable() != "" {
 			all = append(all, namedKeys{post.GetEndpoint(), post.GetDurable(), func(d store.Durable) error {
 				if d.Kind() == durable.KindMap {
-					p.nameMap(t, i, d)
+					t.head.Posts[i].Map = d.ID()
 				}
 				return keptBy(d, i, batch)
 			}})
@@ -92,22 +92,6 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 		}
 	})
 	return errors.Join(err, wrong)
-}
-
-// nameMap names the map of a put, in a turn of the group. Below store.LevelRepeats it must not, because a repeat must have the same head.
-// Such a put would miss a map that has become independent meanwhile. So it counts only while the level stays below.
-func (p *publishStream) nameMap(t *transaction, post int, d store.Durable) {
-	m := p.target.Service.Machine
-	if m.Level() >= store.LevelRepeats {
-		t.head.Posts[post].Map = d.ID()
-		return
-	}
-	t.check = func() error {
-		if m.Level() < store.LevelRepeats {
-			return nil
-		}
-		return fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "the level of cluster %s has risen while a put waited; send it again", p.target.Cluster.Name)
-	}
 }
 
 // conditionOnKey translates a condition on a key, in a turn of the group. Only a load changes a lineage,

@@ -53,9 +53,9 @@ func outlastsRestore(svc *service.Service, st store.Store, open *perdurepb.Publi
 }
 
 // resentBy names the unconfirmed batches that a publisher brings across a fork, or returns nil. It runs in a turn of the group.
-func resentBy(svc *service.Service, st store.Store, open *perdurepb.PublishOpen) *statepb.Resent {
+func resentBy(st store.Store, open *perdurepb.PublishOpen) *statepb.Resent {
 	epoch := uint16(open.GetEpoch())
-	if open.GetUnconfirmed() == 0 || epoch == st.Epoch() || svc.Level() < store.LevelRecover {
+	if open.GetUnconfirmed() == 0 || epoch == st.Epoch() {
 		return nil
 	}
 	r := &statepb.Resent{Store: st.ID()}

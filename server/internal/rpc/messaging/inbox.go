@@ -13,7 +13,6 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
@@ -44,10 +43,6 @@ func (msg *Messaging) Inbox(stream perdurepb.Messages_InboxServer) error {
 	secret := p.first.GetSecret()
 	if len(secret) != perdurepb.InboxSecretSize {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the secret of the inbox has %d bytes; send %d random bytes", len(secret), perdurepb.InboxSecretSize)
-	}
-	// Requests have a time to live, which all replicas must know.
-	if missing := msg.Peers.Lacking(stream.Context(), peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); missing != "" {
-		return stream.Send(&perdurepb.RepliesResponse{Unsupported: "store " + p.target.Store.Name + " takes requests when " + missing})
 	}
 	address := perdurepb.InboxAddress(secret)
 	if key, ours := p.first.GetPublishKey(), msg.Realm.View().Secret; len(key) > 0 && len(ours) > 0 {

@@ -15,7 +15,6 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
@@ -127,18 +126,6 @@ func (p *joinStream) prepare(ctx context.Context, m *perdurepb.JoinRequest) erro
 		return bad("%v: the member has no id; choose a random one", name)
 	case name.Lock && (m.GetSticky() || m.GetWeight() > 0 || m.GetObserver()), !name.Lock && (m.GetSteal() || m.GetNoWait()):
 		return bad("%v: sticky, weight and observer are for groups; steal and no_wait are for locks", name)
-	}
-	// Members resume also while a new server of the cluster has not answered: the log has their roster.
-	exists := false
-	if m.GetStream() > 1 {
-		if err := t.Do(ctx, func(svc *service.Service) { exists = svc.Roster(name) != nil }); err != nil {
-			return err
-		}
-	}
-	if !exists {
-		if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, t.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
-			return bad("cluster %s can have groups and locks when %s", t.Cluster.Name, why)
-		}
 	}
 	if f := t.ReadOnly(); f != nil && name.Lock && !m.GetResume() {
 		return f

@@ -7,22 +7,18 @@ import (
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/durable"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
 
 // mayRefuseLocal returns why a subscriber cannot refuse the messages of its own client, or nil.
-func (p *subscribeStream) mayRefuseLocal(ctx context.Context, kind durable.Kind) error {
+func (p *subscribeStream) mayRefuseLocal(kind durable.Kind) error {
 	if kind != durable.KindStandard {
 		return fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "only the subscriber of a standard durable can refuse the messages of its own client, and this durable is %v", kind)
 	}
 	if p.sub.Process == 0 {
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "no_local needs process, which identifies the client")
-	}
-	if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
-		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can leave out local messages when %s", p.target.Cluster.Name, why)
 	}
 	return nil
 }

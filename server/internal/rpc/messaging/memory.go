@@ -1,7 +1,6 @@
 package messaging
 
 import (
-	"context"
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
@@ -28,8 +27,8 @@ func (t *transaction) kind(batches [][]byte) route.Write {
 // declineAlone prepares the refusal of t for lack of memory. A usual refusal closes the attempt, and the client sends t again
 // before all later transactions of its session. These may be the ones that free memory. So t gets a publish key that no store
 // knows: the log then declines t, which uses up its sequence, as in a full store.
-func (p *publishStream) declineAlone(ctx context.Context, t *transaction) {
-	if t.head.Key == nil && p.allowKeys(ctx) == nil {
+func (p *publishStream) declineAlone(t *transaction) {
+	if t.head.Key == nil {
 		t.head.Key, t.standIn = &statepb.PublishKey{Store: p.target.Store.ID, Digest: make([]byte, store.DigestLen)}, true
 	}
 }

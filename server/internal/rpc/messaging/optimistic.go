@@ -6,9 +6,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
-	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/service"
-	"github.com/perdure/perdure/store"
 )
 
 // An AMQP gateway publishes single messages with a condition on its topology. The translation of such a condition takes a turn of the group,
@@ -37,11 +35,6 @@ func (p *publishStream) conditionOnRoutes(ctx context.Context, c *perdurepb.Tran
 	}
 	var wrong error
 	err = p.target.Do(ctx, func(svc *service.Service) {
-		if svc.Level() < store.LevelRepeats { // the gateway knows only the level of the realm, which rises first
-			wrong = fault.Newf(perdurepb.Reason_REASON_CONFLICT, "cluster %s takes a condition on the routes from level %d on; run perdure realm upgrade",
-				p.target.Cluster.Name, store.LevelRepeats)
-			return
-		}
 		d, err := keyedDurable(of, svc, c.GetDurable())
 		if err == nil {
 			err = p.conditionOnKey(d, c, t)

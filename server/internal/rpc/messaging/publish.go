@@ -51,7 +51,6 @@ type publishStream struct {
 	view       *catalog.View          // source of limit; used by the receiver
 	limit      int                    // on the size of one message, in bytes
 	durability perdurepb.Durability   // that the client's receipts name
-	leveled    bool                   // the cluster has the level of publish keys; used by the receiver
 	resent     *statepb.Resent        // until the first batch after a fork; used by the receiver
 	clock      clusterClock
 	trace      *publishTrace // nil while tracing is off
@@ -118,7 +117,7 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 		if f := t.Held(); f != nil { // otherwise the publisher would wait without learning why
 			return fault.Newf(perdurepb.Reason_REASON_OUTCOME_UNKNOWN, "%s", f.Text)
 		}
-		return stream.Send(&perdurepb.PublishResponse{Heartbeat: true, Done: p.done.Load(), Time: p.clock.now()})
+		return stream.Send(&perdurepb.PublishResponse{Heartbeat: true, Done: p.done.Load(), Time: p.clock.group.Wall()})
 	})
 	cancel(err)
 	p.close() // at once, because route.StreamEnd may take time
@@ -128,13 +127,8 @@ func (msg *Messaging) Publish(stream perdurepb.Messages_PublishServer) error {
 // open finds the publisher's session, or opens a new one.
 func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (*perdurepb.PublishOpened, error) {
 	t := p.target
-	if p.wanted {
-		if open.GetNonpersistent() {
-			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "must_be_wanted is for messages that are stored; give it or nonpersistent")
-		}
-		if err := t.ReachLevel(ctx, store.LevelUnwanted, "a publish that must be wanted"); err != nil {
-			return nil, err
-		}
+	if p.wanted && open.GetNonpersistent() {
+		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "must_be_wanted is for messages that are stored; give it or nonpersistent")
 	}
 	opened := &perdurepb.PublishOpened{
 		StoreId: t.Store.ID, Store: t.Store.Name, MaxMessageSize: uint64(t.Store.MaxMessageSize), Durability: translate.Durability(t.Cluster.Durability),
@@ -149,7 +143,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	var epoch uint16
 	var crossed crossing
 	if err := t.Do(ctx, func(svc *service.Service) {
-		p.clock.open(t.Service.Group, svc)
+		p.clock.group = t.Service.Group
 		st, ok := svc.Store(t.Store.ID)
 		if !ok {
 			crossed.refused = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.Cluster.Name, t.Store.Name)
@@ -159,7 +153,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 		opened.ReusedId = uint64(st.FirstReused())
 		opened.Epoch = uint64(int64(t.Cluster.Epoch)+t.Store.Epochs)<<16 | uint64(epoch) // a session outlives a move
 		if opened.Crossed = !opened.Noconfirm && !opened.Nonpersistent && open.GetSession() != 0 && open.GetEpoch() != opened.Epoch; opened.Crossed {
-			crossed, p.resent = p.cross(svc, st, open, opened), resentBy(svc, st, open)
+			crossed, p.resent = p.cross(svc, st, open, opened), resentBy(st, open)
 		}
 	}); err != nil {
 		return nil, err
@@ -167,7 +161,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	if crossed.refused != nil {
 		return nil, crossed.refused
 	}
-	opened.Time = p.clock.now()
+	opened.Time = p.clock.group.Wall()
 	if f := t.Admit(route.Publish); f != nil && opened.Noconfirm {
 		return nil, f // the publisher would not learn that its batches are refused
 	}
@@ -306,7 +300,6 @@ func (p *publishStream) answerTime(ctx context.Context) error {
 	}
 	h := p.target.Service
 	h.Group.Go(func(now cluster.Now) {
-		p.clock.steady.Store(h.Machine.Level() >= store.LevelSteady)
 		p.out.Put(published{time: h.Group.Time(now)})
 	})
 	return nil
@@ -366,9 +359,9 @@ func (p *publishStream) propose(ctx context.Context, m *perdurepb.PublishFrame) 
 	}
 	head := store.AppendPublishHeader(make([]byte, 0, store.PublishHeaderLen), p.target.Store.ID, p.session, attempt, sequence)
 	if p.wanted {
-		head = store.AppendPublishWantedHeader(p.clock.appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
+		head = store.AppendPublishWantedHeader(appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
 	} else if hasControl(batch) {
-		head = store.AppendPublishMoreHeader(p.clock.appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
+		head = store.AppendPublishMoreHeader(appendDelays(head[:0], m), p.target.Store.ID, p.session, attempt, sequence)
 	}
 	return p.submit(ctx, sequence, attempt, nil, nil, cluster.Proposal{Command: head, Body: batch, Memory: memory, Release: release})
 }
@@ -470,11 +463,6 @@ func (p *publishStream) check(sequence uint64, batch []byte) *fault.Fault {
 	b, err := message.ParseBatch(batch)
 	if err != nil {
 		return batchFault(sequence, err, perdurepb.Reason_REASON_BATCH_TOO_LARGE)
-	}
-	if b.HasControl() {
-		if f := p.mayControl(sequence); f != nil {
-			return f
-		}
 	}
 	if err := b.Validate(p.limit); err != nil {
 		return batchFault(sequence, err, perdurepb.Reason_REASON_MESSAGE_TOO_LARGE)

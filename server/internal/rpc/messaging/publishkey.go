@@ -26,9 +26,6 @@ func (p *publishStream) publishKey(ctx context.Context, m *perdurepb.Transaction
 	case len(key) > maxPublishKey:
 		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the publish key has %d bytes, and at most %d are allowed; shorten it", len(key), maxPublishKey)
 	}
-	if err := p.allowKeys(ctx); err != nil {
-		return err
-	}
 	keeper := p.target
 	if len(t.into) > 0 && t.into[0].Endpoint.Name == keeper.Endpoint.Name {
 		keeper = t.into[0] // the endpoint may lead to another store by now
@@ -50,20 +47,6 @@ func madeAt(key []byte) uint64 {
 		return 0
 	}
 	return ms
-}
-
-// allowKeys raises the level of the cluster before the first publish key of the stream.
-func (p *publishStream) allowKeys(ctx context.Context) error {
-	if p.leveled {
-		return nil
-	}
-	t := p.target
-	if c := p.messaging.Realm.View().ClusterByID(t.Cluster.ID); c != nil {
-		t = p.messaging.Finder.TargetOf(c, t.Service) // the stream may be older than some members
-	}
-	err := p.liveness.Hold(func() error { return t.ReachLevel(ctx, store.LevelPublishKeys, "a publish key") })
-	p.leveled = err == nil
-	return err
 }
 
 // digestOf returns what stands for a user's key in the log. Stores keep digests, so they never change.

@@ -59,7 +59,6 @@ type subscribeStream struct {
 	noLocal   bool        // the subscriber refuses the messages of its own client
 	over      atomic.Bool // the handed-out messages were given back, and may belong to others
 	liveness  *streaming.Liveness
-	rejects   bool       // the cluster knows failed messages
 	from      message.ID // the first message that a new durable may get; 0: only new ones
 	at        []int      // scratch
 	withholds bool       // a delivery was damaged; used by the sender
@@ -371,9 +370,6 @@ func (p *subscribeStream) answer(token uint64, owner, lost bool) {
 
 // rejected checks and translates the messages that a client rejects.
 func (p *subscribeStream) rejected(list []*perdurepb.Reject) (rejects []service.Reject, err error) {
-	if len(list) > 0 && !(p.rejects && p.messaging.Finder.KnowsDurables(p.target.Cluster.ID)) {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "messages can be rejected when all servers of cluster %s run this version; until then, give them back", p.target.Cluster.Name)
-	}
 	for _, r := range list {
 		if r.GetFirst() > r.GetLast() || r.GetFirst() == 0 || len(r.GetReason()) > service.MaxReason {
 			return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "invalid reject: ids %d to %d, a reason of %d bytes; at most %d are allowed", r.GetFirst(), r.GetLast(), len(r.GetReason()), service.MaxReason)

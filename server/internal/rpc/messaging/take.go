@@ -154,9 +154,6 @@ func (p *takeStream) open(ctx context.Context) error {
 		if f := t.Suspended(); f != nil {
 			return f
 		}
-		if err := t.ReachLevel(ctx, store.LevelLeases, "taking messages under a lease"); err != nil {
-			return err
-		}
 		if _, err := t.Propose(ctx, store.AppendLease(nil, id, 0, nil)); err != nil {
 			return err
 		}

@@ -18,7 +18,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
@@ -68,11 +67,11 @@ func (p *publishStream) transact(ctx context.Context, m *perdurepb.PublishFrame)
 	default:
 		return p.refuse(ctx, sequence, attempt, refused)
 	}
-	head := store.AppendTransact(p.clock.appendDelays(nil, m), p.session, attempt, sequence, t.head)
+	head := store.AppendTransact(appendDelays(nil, m), p.session, attempt, sequence, t.head)
 	if decided {
 		t.stored = nil
 	}
-	return p.submit(ctx, sequence, attempt, refused, t, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release, Check: t.check})
+	return p.submit(ctx, sequence, attempt, refused, t, cluster.Proposal{Command: head, Body: t.body, Memory: memory, Release: release})
 }
 
 // transaction is a transaction of a client in the terms of the state machine.
@@ -80,12 +79,11 @@ type transaction struct {
 	head       *statepb.Transact
 	body       []byte // the batches
 	into       []*route.Target
-	bySubject  []bool       // for each batch: its endpoint must have the subject of each message
-	stored     func()       // if not nil, it runs after the commit, and may block
-	check      func() error // see cluster.Proposal.Check
-	standIn    bool         // its key is from declineAlone
-	posted     bool         // head has all posts
-	optimistic bool         // see virtual.Hosts.IsOptimistic
+	bySubject  []bool // for each batch: its endpoint must have the subject of each message
+	stored     func() // if not nil, it runs after the commit, and may block
+	standIn    bool   // its key is from declineAlone
+	posted     bool   // head has all posts
+	optimistic bool   // see virtual.Hosts.IsOptimistic
 }
 
 // onlyBatches returns what lets a session recognize a repeat that the leader can no longer translate. t may be nil.
@@ -109,9 +107,8 @@ func (t *transaction) aftermath() (stores []string, stored func()) {
 	return stores, t.stored
 }
 
-// transaction translates a transaction, and checks that the client may do all of it. Below store.LevelRepeats,
-// the session recognises a repeat only if the result is the same each time. With a refusal,
-// it is nil or incomplete.
+// transaction translates a transaction, and checks that the client may do all of it.
+// With a refusal, it is nil or incomplete.
 func (p *publishStream) transaction(ctx context.Context, data []byte) (*transaction, *fault.Fault) {
 	if len(data) < 4 || uint64(binary.LittleEndian.Uint32(data)) > uint64(len(data)-4) {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction is cut off")
@@ -129,9 +126,6 @@ func (p *publishStream) transaction(ctx context.Context, data []byte) (*transact
 	}
 	if parts := len(m.GetPosts()) + len(m.GetAcked()) + len(m.GetConditions()) + len(m.GetFences()) + keysOf(&m); parts > maxParts || parts == 0 {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the transaction has %d batches, durables, conditions and deleted keys; it must have 1 to %d", parts, maxParts)
-	}
-	if why := p.messaging.Peers.Lacking(ctx, peers.FeatureDurables, p.target.Cluster.Servers(), peers.AskIfNeeded).Until(); why != "" {
-		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "cluster %s can carry out transactions when %s", p.target.Cluster.Name, why)
 	}
 	t := &transaction{head: &statepb.Transact{MustBeWanted: p.wanted, UseReserve: m.GetUseReserve(), PassLimits: movesLetters(ctx, &m)}, body: data[n:]}
 	for _, part := range []func(context.Context, *perdurepb.Transaction, *transaction) error{p.posts, p.publishKey, p.acked, p.conditions, p.keys, p.virtual} {
@@ -324,7 +318,7 @@ func (p *publishStream) checkPosts(ctx context.Context, t *transaction) (refused
 		return refused, err
 	}
 	if noMemory != nil {
-		p.declineAlone(ctx, t)
+		p.declineAlone(t)
 		return noMemory, nil
 	}
 	return p.checkMatching(ctx, batches, t.into...)

@@ -53,9 +53,6 @@ type keyedDeletion struct {
 // choose returns the id of the durable to delete, or 0 if the durable of the first call is gone.
 func (k keyedDeletion) choose(ctx context.Context) (id uint64, _ error) {
 	t, name := k.target, k.request.GetDurable()
-	if err := t.ReachLevel(ctx, store.LevelPublishKeys, "an idempotency key"); err != nil {
-		return 0, err
-	}
 	var load string
 	if err := t.Do(ctx, func(svc *service.Service) {
 		load = fmt.Sprint(t.Cluster.ID, svc.LoadOf(t.Store.ID))

@@ -175,7 +175,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 		return err
 	}
 	if behind != nil {
-		return behind // after Opened, because earlier clients begin again only then
+		return behind // after Opened, because clients begin again only then
 	}
 	beat := time.NewTicker(max(time.Millisecond, t.Cluster.Tuning.ClientHeartbeat/2))
 	defer beat.Stop()

@@ -68,8 +68,7 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 
 // dynamicDurables returns the durables that subscribers created under names that next newly lists, and
 // their maps in the stores that next makes destinations of links.
-// It also returns the clusters whose leader did not answer: it runs an earlier version,
-// or there is none.
+// It also returns the clusters whose leader did not answer.
 func (ed *Editor) dynamicDurables(ctx context.Context, v *catalog.View, next *realm.Realm) (made []realm.Made, silent []string) {
 	queries := map[uint64][]madeQuery{} // by server
 	asked, fed := map[uint64]string{}, next.Destinations()

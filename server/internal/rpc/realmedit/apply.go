@@ -104,33 +104,24 @@ func (ed *Editor) apply(ctx context.Context, m *perdurepb.ApplyRealmRequest, c c
 	planned, next := v.Judge(c.read)
 	moves := realm.ChangesClusters(v.Realm, next)
 	if planned.Code != catalog.OK {
-		// The state machine may not have the level to judge a move. It may have got the level for a new matcher just now.
-		if moves || len(realm.CheckChangeWith(v.Realm, next, realm.Permitted{Services: true, Matchers: true})) < len(realm.CheckResize(v.Realm, next)) {
-			return nil, realmnode.Fault(planned)
-		}
-		// The state machine reports what is wrong. But a core server that does not know a key would stop at the command.
-		if problems := ed.unknownKeys(ctx, v, next); len(problems) > 0 {
-			return nil, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
-		}
-	} else {
-		if found, f = ed.checkDefinition(ctx, v, m.GetFile(), next); f != nil {
+		return nil, realmnode.Fault(planned)
+	}
+	if f := ed.refusesLevel(ctx, next); f != nil {
+		return nil, f
+	}
+	if found, f = ed.checkDefinition(ctx, v, m.GetFile(), next); f != nil {
+		return nil, f
+	}
+	if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
+		if f := keepPasswords(v, m.GetFile(), next); f != nil {
 			return nil, f
 		}
-		if keep && v.Revision == m.GetExpectedRevision() { // otherwise the realm has the definition already
-			if f := keepPasswords(v, m.GetFile(), next); f != nil {
-				return nil, f
-			}
-			if closed, f = ed.keepMessages(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
-				return nil, f
-			}
-		}
-		level, what := levelFor(v, next)
-		if err := ed.Realm.ReachRealmLevel(ctx, level, what); err != nil {
-			return nil, fault.Of(err)
+		if closed, f = ed.keepMessages(ctx, v, m.GetFile(), planned.Changes, next, found.made); f != nil {
+			return nil, f
 		}
 	}
 	command := catalog.Apply{
-		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Resize: found.resizes, Moves: moves,
+		Document: c.document, File: m.GetFile(), Expected: m.GetExpectedRevision(), Check: m.GetCheck(), Moves: moves,
 	}
 	if closed {
 		command.ClosedAt = v.Changes

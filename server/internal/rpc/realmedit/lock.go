@@ -2,13 +2,11 @@ package realmedit
 
 import (
 	"context"
-	"strings"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -19,9 +17,6 @@ func (ed *Editor) LockRealm(ctx context.Context, m *perdurepb.LockRealmRequest) 
 	}
 	// 0 ends a lock. A lease that is too long is refused, and must not overflow before.
 	lease := time.Duration(min(max(m.GetLeaseMs(), 1), uint64(2*catalog.MaxLease/time.Millisecond))) * time.Millisecond
-	if f := ed.cannotLock(ctx); f != nil {
-		return nil, f
-	}
 	if err := ed.Realm.Confirm(ctx); err != nil {
 		return nil, err
 	}
@@ -42,28 +37,11 @@ func (ed *Editor) UnlockRealm(ctx context.Context, m *perdurepb.UnlockRealmReque
 	if err := ed.Realm.Forming(); err != nil {
 		return nil, err
 	}
-	// Without a lock the command must not enter the log, because a member may not know it.
-	if f := ed.cannotLock(ctx); f != nil {
-		return nil, f
-	}
 	if _, f := ed.setLock(ctx, catalog.SetLock{Owner: m.GetOwner(), Steal: m.GetSteal()}); f != nil {
 		return nil, f
 	}
 	ed.Process.Logger.Info("the realm is unlocked", "owner", m.GetOwner(), "steal", m.GetSteal())
 	return &perdurepb.UnlockRealmResponse{}, nil
-}
-
-// cannotLock returns why there can be no edit lock now, or nil. Every server of the realm must know
-// the lock: a core server that does not would stop. If there is a lock, all knew it.
-func (ed *Editor) cannotLock(ctx context.Context) *fault.Fault {
-	v := ed.Realm.View()
-	if v.Lock != nil {
-		return nil
-	}
-	if names := ed.Peers.Lacking(ctx, peers.FeatureRealmLock, ed.Realm.Everyone(v), peers.AskAlways); len(names) > 0 {
-		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "the edit lock needs all servers of the realm; these do not answer, or must be upgraded first: %s", strings.Join(names, ", "))
-	}
-	return nil
 }
 
 func (ed *Editor) setLock(ctx context.Context, c catalog.SetLock) (catalog.Result, *fault.Fault) {

@@ -3,7 +3,6 @@ package realmedit
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"math"
 	"slices"
 	"sync"
@@ -154,8 +153,8 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 	was, is := storesOf(v.Realm), storesOf(next)
 	history := func(name string, has realm.History) uint64 { return next.HistoryLoss(was[name], is[name], has) }
 	for {
-		stores, unknown, outdated := ed.heldStores(ctx, v, deletions, count)
-		if len(unknown) > len(outdated) {
+		stores, unknown := ed.heldStores(ctx, v, deletions, count)
+		if len(unknown) > 0 {
 			select {
 			case <-time.After(realmnode.Retry): // poll, because an election elsewhere causes no event here
 				continue
@@ -165,10 +164,9 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 		found := make(map[string]*perdurepb.Held, len(deletions))
 		for _, d := range deletions {
 			held := heldIn(v.Cluster(d.Cluster), d, stores[d.Cluster], cmp.Or(unarrived[d], unknown[d.Cluster]), history)
-			held.Outdated = outdated[d.Cluster]
 			if other := found[d.Path]; other != nil { // another part of the cluster, or another pair of the link
 				held.Messages, held.Bytes, held.Pending = held.Messages+other.Messages, held.Bytes+other.Bytes, held.Pending+other.Pending
-				held.Unknown, held.Outdated = cmp.Or(held.Unknown, other.Unknown), held.Outdated || other.Outdated
+				held.Unknown = cmp.Or(held.Unknown, other.Unknown)
 			}
 			found[d.Path] = held
 		}
@@ -177,10 +175,9 @@ func (ed *Editor) losses(ctx context.Context, v *catalog.View, next *realm.Realm
 }
 
 // heldStores asks the leaders of the clusters from which something is deleted. It returns their
-// stores, or why they are not known, by the name of the cluster. outdated has the clusters of which a
-// server runs a version that cannot answer, and may lead.
+// stores, or why they are not known, by the name of the cluster.
 func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []realm.Deletion,
-	count counter) (stores map[string]map[string]*heldStore, unknown map[string]string, outdated map[string]bool) {
+	count counter) (stores map[string]map[string]*heldStore, unknown map[string]string) {
 	asked := map[uint64][]uint64{} // by server
 	unknown = map[string]string{}
 	for _, d := range deletions {
@@ -197,12 +194,11 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 	}
 	stores = map[string]map[string]*heldStore{}
 	terms := map[uint64]uint64{}
-	outdated = map[string]bool{}
 	var mu sync.Mutex
 	var wg sync.WaitGroup
 	for server, clusters := range asked {
 		wg.Go(func() {
-			held, err := count(ctx, server, clusters)
+			held, _ := count(ctx, server, clusters) // its clusters then stay unknown
 			mu.Lock()
 			defer mu.Unlock()
 			for _, h := range held {
@@ -212,21 +208,13 @@ func (ed *Editor) heldStores(ctx context.Context, v *catalog.View, deletions []r
 					stores[v.ClusterByID(h.Cluster).Name] = byName(h)
 				}
 			}
-			for _, id := range clusters {
-				if name := v.ClusterByID(id).Name; peers.IsRefusal(err) {
-					srv, _ := v.ServerByID(server)
-					outdated[name] = true
-					unknown[name] = fmt.Sprintf("server %s of cluster %s runs an earlier version, and may lead it", srv.Name, name)
-				}
-			}
 		})
 	}
 	wg.Wait()
 	for name := range stores {
 		delete(unknown, name)
-		delete(outdated, name)
 	}
-	return stores, unknown, outdated
+	return stores, unknown
 }
 
 // heldStore is a store with its durables by name.
@@ -245,7 +233,7 @@ func byName(h heldStores) map[string]*heldStore {
 	stores := make(map[string]*heldStore, len(h.Stores))
 	for _, s := range h.Stores {
 		name := s.GetName()
-		age := cmp.Or(h.Ages[name], math.MaxInt64) // an earlier release does not report it
+		age := cmp.Or(h.Ages[name], math.MaxInt64) // an empty store has no age
 		held := &heldStore{
 			s, map[string]*perdurepb.DurableStatus{}, h.Backlogs[name], h.Leaving[name], h.Rejected[name], h.Following[name], age, store.Level(h.Level),
 		}
@@ -409,7 +397,7 @@ func withoutTopologies(v *catalog.View, deletions []realm.Deletion) []realm.Dele
 // refusesHostDeletion returns a fault unless the stores of the virtual host can be closed.
 func (ed *Editor) refusesHostDeletion(ctx context.Context, v *catalog.View, deletions []realm.Deletion) *fault.Fault {
 	low := v.Level < catalog.LevelClose
-	stores, _, _ := ed.heldStores(ctx, v, deletions, ed.countAt)
+	stores, _ := ed.heldStores(ctx, v, deletions, ed.countAt)
 	for _, byName := range stores {
 		for _, s := range byName {
 			low = low || s.level < store.LevelClose

@@ -26,7 +26,7 @@ func (ed *Editor) matchingHere(ctx context.Context, clusters []uint64) (map[stri
 }
 
 // matchingCosts returns what the matchers of each store cost now. It lacks the stores whose leader does not
-// answer soon, or runs an earlier version.
+// answer soon.
 func (ed *Editor) matchingCosts(ctx context.Context, v *catalog.View) map[string]message.Cost {
 	asked, down := map[uint64][]uint64{}, ed.Peers.Down() // by server
 	for i := range v.Clusters {

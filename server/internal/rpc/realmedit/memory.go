@@ -14,7 +14,7 @@ import (
 )
 
 // The move of a store cannot wait for memory: its source is sealed, and only the end of the move frees that. So the realm takes
-// no definition whose copies would not fit. A server that does not answer, or runs an earlier release, prevents no move.
+// no definition whose copies would not fit. A server that does not answer prevents no move.
 
 // roomCall asks about the stores with some names.
 const roomCall = peers.Call[[]string, roomAnswer](peers.CallRoom)

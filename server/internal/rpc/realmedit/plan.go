@@ -12,7 +12,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
@@ -31,10 +30,8 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 	if r.Code != catalog.OK {
 		return nil, realmnode.Fault(r)
 	}
-	if level, what := levelFor(v, next); level > v.Level {
-		if f := ed.Realm.RefusesLevel(ctx, uint32(level), v.GroupServers(), what); f != nil {
-			return nil, f
-		}
+	if f := ed.refusesLevel(ctx, next); f != nil {
+		return nil, f
 	}
 	plan := &perdurepb.PlanRealmResponse{
 		Revision: r.Revision, Changes: ed.addHeldMessages(ctx, v, next, adopted, changesProto(r.Changes)),
@@ -51,7 +48,7 @@ func (ed *Editor) PlanRealm(ctx context.Context, m *perdurepb.PlanRealmRequest) 
 func (ed *Editor) plan(ctx context.Context, v *catalog.View, file string, r catalog.Result, next *realm.Realm) (_ catalog.Result, adopted []realm.Deletion) {
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	tooCostly, costly := realm.CheckMatching(v.Realm, next, ed.matchingCosts(ctx, v))
-	problems := slices.Concat(ed.unknownKeys(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next), leftGrants(v, file, next))
+	problems := slices.Concat(realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next), leftGrants(v, file, next))
 	if len(problems) > 0 {
 		return catalog.Result{Code: catalog.Invalid, Revision: v.Revision, Problems: problems, Detail: "the change is not possible; see the problems"}, nil
 	}
@@ -105,7 +102,7 @@ func refusesNow(v *catalog.View, next *realm.Realm) []realm.Problem {
 // subscribers created.
 func unheard(clusters []string) (warnings []realm.Problem) {
 	for _, name := range clusters {
-		warnings = append(warnings, realm.Problem{Path: "clusters[" + name + "]", Warning: true, Message: "its leader runs an earlier version or does not answer, " +
+		warnings = append(warnings, realm.Problem{Path: "clusters[" + name + "]", Warning: true, Message: "its leader does not answer, " +
 			"so it is not known whether subscribers made durables under the new names; perdure status says later if the definition cannot adopt one"})
 	}
 	return warnings
@@ -113,7 +110,6 @@ func unheard(clusters []string) (warnings []realm.Problem) {
 
 // findings are what checkDefinition has learnt about a definition.
 type findings struct {
-	resizes  bool         // it changes the services of a cluster
 	made     []realm.Made // the durables that it is to adopt
 	warnings []realm.Problem
 }
@@ -122,8 +118,7 @@ type findings struct {
 // machine would accept it, or nil if it may be applied. It is called once, before the
 // realm changes.
 func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file string, next *realm.Realm) (findings, *fault.Fault) {
-	resizes, f := ed.resizes(ctx, v, next)
-	if f != nil {
+	if f := ed.refusesResize(ctx, v, next); f != nil {
 		return findings{}, f
 	}
 	if f := ed.losesSuspended(ctx, v, next); f != nil && !vacatesSetup(v, file) {
@@ -135,7 +130,7 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file str
 	}
 	made, silent := ed.dynamicDurables(ctx, v, next)
 	tooCostly, costly := realm.CheckMatching(v.Realm, next, nil)
-	problems := slices.Concat(ed.unknownKeys(ctx, v, next), ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next),
+	problems := slices.Concat(ed.lockedOut(ctx, v, next), realm.CheckMade(next, made), tooCostly, ed.beginsAway(ctx, v, next),
 		leftGrants(v, file, next))
 	if len(problems) > 0 {
 		return findings{}, realmnode.Fault(catalog.Result{Code: catalog.Invalid, Problems: problems})
@@ -145,7 +140,7 @@ func (ed *Editor) checkDefinition(ctx context.Context, v *catalog.View, file str
 		warnings = append(warnings, realm.Problem{Path: "realm", Warning: true,
 			Message: "this definition ends the wait for a restore: programs get an empty realm without the old users, and a restore then refuses it"})
 	}
-	return findings{resizes, made, warnings}, nil
+	return findings{made, warnings}, nil
 }
 
 // restores reports whether a file is a step of a restore, which replaces what the servers have set up.
@@ -171,42 +166,11 @@ func plansRestore(v *catalog.View, next *realm.Realm) bool {
 	return firstrealm.IsVacated(v.Revision, newest)
 }
 
-// levelFor returns the level that the realm needs for its next definition, and what needs it.
-func levelFor(v *catalog.View, next *realm.Realm) (level catalog.Level, what string) {
-	level, what = catalog.LevelOf(next)
+// refusesLevel returns an error if the realm does not have the level that a definition needs.
+func (ed *Editor) refusesLevel(ctx context.Context, next *realm.Realm) *fault.Fault {
+	level, what := catalog.LevelOf(next)
 	if level < catalog.LevelSafe && next.HasBuiltinLetters() {
 		level, what = catalog.LevelSafe, "a built-in store for dead letters"
 	}
-	if level < catalog.LevelConfine && next.Confines() {
-		level, what = catalog.LevelConfine, "a confined endpoint"
-	}
-	if level < catalog.LevelMove && realm.ChangesClusters(v.Realm, next) {
-		level, what = catalog.LevelMove, "the move of a store to another cluster"
-	}
-	return level, what
-}
-
-// unknownKeys returns a problem for each key of a definition that some server of the
-// realm does not know. A core server that does not know it would stop. If the present
-// definition has the key, all servers knew it when that was applied.
-//
-// At the newest level, a server that has never answered does not count. The realm's servers write keys of that level
-// into each new store, so one that failed just after it had started would prevent every definition.
-func (ed *Editor) unknownKeys(ctx context.Context, v *catalog.View, next *realm.Realm) []realm.Problem {
-	var problems []realm.Problem
-	for _, key := range realm.LaterKeys {
-		if len(realm.Uses(next, key)) == 0 || len(realm.Uses(v.Realm, key)) > 0 {
-			continue
-		}
-		names := ed.Peers.Lacking(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v), peers.AskAlways)
-		if len(names) > 0 && v.Level == catalog.NewestLevel {
-			if older, err := ed.Peers.KnownOlder(ctx, peers.KeyFeatures[key], ed.Realm.Everyone(v)); err == nil {
-				names = older
-			}
-		}
-		if len(names) > 0 {
-			problems = append(problems, realm.CheckKey(next, key, names)...)
-		}
-	}
-	return problems
+	return ed.Realm.RefusesLevel(ctx, uint32(level), what)
 }

@@ -8,7 +8,6 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -70,13 +69,7 @@ func (ed *Editor) refusesCore(ctx context.Context, v *catalog.View, core []strin
 	if len(silent) > 0 {
 		return refuse("%s is down; start it, or leave it out of the list", strings.Join(silent, ", "))
 	}
-	if old := ed.Peers.Lacking(ctx, peers.FeatureChangeCore, needed, peers.AskAlways); len(old) > 0 {
-		return refuse("these servers do not answer, or must be upgraded first: %s", strings.Join(old, ", "))
-	}
-	if v.Level > 0 {
-		return ed.Peers.LackLevel(ctx, uint32(v.Level), needed, "a core server of this realm")
-	}
-	return nil
+	return ed.Peers.RefusesOlder(ctx, uint32(v.Level), needed, "a core server of this realm")
 }
 
 // RemoveServer implements perdurepb.AdminServer.
@@ -92,16 +85,13 @@ func (ed *Editor) RemoveServer(ctx context.Context, m *perdurepb.RemoveServerReq
 	if !ok {
 		return &perdurepb.RemoveServerResponse{}, nil
 	}
-	// The log decides whether the realm needs the server. A refusal here leaves the level as it is.
+	// The log decides whether the realm needs the server.
 	why := v.Needs(srv.Name)
 	if down, known := ed.Peers.Down()[srv.ID]; why == "" && (srv.Name == ed.Process.Name || known && !down) {
 		why = "server " + srv.Name + " runs, and would register again; stop it first"
 	}
 	if why != "" {
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed: %s", why)
-	}
-	if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelRemoveServer, "removing a server"); err != nil {
-		return nil, fault.Of(err)
 	}
 	r, err := ed.Realm.Submit(ctx, catalog.RemoveServer{Name: srv.Name, Owner: m.GetOwner(), IgnoreLock: m.GetIgnoreLock()}.Encode(), true)
 	if f := realmnode.ChangeFault(ctx, r, err, "server "+srv.Name+" was not removed, or it is not known whether it was"); f != nil {

@@ -2,7 +2,6 @@ package realmedit
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/perdure/perdure/internal/eventlog"
@@ -17,9 +16,6 @@ func (ed *Editor) SetUp(ctx context.Context, first catalog.SetUp) (applied bool,
 	v := *ed.Realm.View()
 	if v.Realm != nil {
 		return false, nil
-	}
-	if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelSetUp, "a setup"); err != nil {
-		return false, fmt.Errorf("start the servers without the settings of the setup, or with empty data directories: %w", err)
 	}
 	v.Users = first.Hashes // they come with the definition, so it does not lock them out
 	planned, next := v.Judge(first.Realm)

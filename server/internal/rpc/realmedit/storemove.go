@@ -3,7 +3,6 @@ package realmedit
 import (
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -17,7 +16,6 @@ import (
 	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
-	"github.com/perdure/perdure/store"
 )
 
 // A store moves when it gets another storage class or another cluster: see package transfer. This file
@@ -31,16 +29,6 @@ func (ed *Editor) refusesMoves(ctx context.Context, v *catalog.View, next *realm
 	}
 	parts, why := partsOfMoves(v, next, moves)
 	if why == "" {
-		servers := map[uint64]string{}
-		for _, c := range parts {
-			maps.Copy(servers, c.ReplicaServers())
-		}
-		if realm.ChangesClusters(v.Realm, next) {
-			servers = ed.Realm.Everyone(v) // an earlier release would let the next definition delete the old cluster
-		}
-		if f := ed.Realm.RefusesLevel(ctx, uint32(store.LevelSeal), servers, "the move of store "+moves[0].Store); f != nil {
-			return f
-		}
 		why = ed.lacksMemory(ctx, v, next, parts)
 	}
 	if why == "" {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -29,15 +30,13 @@ func (ed *Editor) PutUser(ctx context.Context, m *perdurepb.PutUserRequest) (*pe
 		return nil, f
 	}
 	name, hash := m.GetName(), m.GetHash()
-	if passwords.Wraps(hash) {
-		if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelDigests, "a password hash from RabbitMQ"); err != nil {
-			return nil, fault.Of(err)
-		}
+	if f := ed.Realm.RefusesLevel(ctx, cluster.MinimumLevel, "a password"); f != nil {
+		return nil, f
 	}
 	keepOld := time.Duration(m.GetKeepOldMs()) * time.Millisecond
 	if keepOld > 0 {
-		if err := ed.Realm.ReachRealmLevel(ctx, catalog.LevelPasswords, "a second password"); err != nil {
-			return nil, fault.Of(err)
+		if f := ed.Realm.RefusesLevel(ctx, uint32(catalog.LevelPasswords), "a second password"); f != nil {
+			return nil, f
 		}
 	}
 	done := func(v *catalog.View) bool { return v.Users[name] == hash }
@@ -80,9 +79,6 @@ func (ed *Editor) refusesUser(ctx context.Context, v *catalog.View, m *perdurepb
 		return refuse("an old password can stay valid for at most 30 days; choose a shorter time")
 	case m.GetChange() && had == "":
 		return refuse("user %q has no password yet%s; perdure user create gives it one", name, fault.Suggest(name, v.UserNames()))
-	}
-	if old := ed.Peers.Lacking(ctx, peers.FeatureSecurity, ed.Realm.Everyone(v), peers.AskAlways); len(old) > 0 {
-		return refuse("these servers run an earlier version, which does not know users, or never answered: %s; upgrade them first", strings.Join(old, ", "))
 	}
 	return nil
 }

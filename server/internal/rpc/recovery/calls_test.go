@@ -33,8 +33,8 @@ func TestCallsKeepTheirEncoding(t *testing.T) {
 			"links":{
 				"Rooms":[{"Name":"n","Left":` + some + `,"Coming":` + some + `,"Doubt":"d","Trail":["a"],"Values":{"Trail":["a"]},
 					"Refuses":true,"Contested":true}],
-				"Coming":{"a":` + some + `},"Kept":[{"Trail":["a"],"Silent":true,"Last":{"1":2}}],"Low":{"a":"b"},"Letters":{"a":null}}}`},
-		{&dryRunResponse{}, `{"lost":[],"missing":["retention"],"unsure":1,"judged":true,"born":{"1":2},"left_out":{"full":{"a":1}},
+				"Coming":{"a":` + some + `},"Kept":[{"Trail":["a"],"Silent":true,"Last":{"1":2}}],"Letters":{"a":null}}}`},
+		{&dryRunResponse{}, `{"lost":[],"unsure":1,"judged":true,"born":{"1":2},"left_out":{"full":{"a":1}},
 			"taken":` + taken + `,"refusal":"r","deletes":true,"gives_up":true,"crowded":["c"],"advice":["a"]}`},
 	} {
 		want := strings.Join(strings.Fields(tc.encoded), "")

@@ -10,7 +10,6 @@ import (
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -25,7 +24,6 @@ type linkCapacity struct {
 	Limits           []downstreamLimit        `json:"Rooms"`
 	InFlight         backlogs                 `json:"Coming"` // to the store itself
 	Progress         []destinationProgress    `json:"Kept"`
-	BelowLevel       map[string]string        `json:"Low"`     // by outlet: a downstream store that may be below store.LevelBelated
 	DeadLetterStores map[string]*linkCapacity `json:"Letters"` // of the stores that get its expired messages, and have links
 
 	paths     []linkPath
@@ -109,13 +107,10 @@ func (p *capacityPoller) pollPaths(ctx context.Context, from string, downstream 
 	maps.Copy(stores, p.queryStores(ctx, bounded))
 
 	l := &linkCapacity{
-		InFlight: inFlight[from], BelowLevel: map[string]string{},
+		InFlight:  inFlight[from],
 		contested: contested, paths: paths, poller: p, matchers: map[string][]limitMatcher{},
 	}
 	for _, path := range paths {
-		if a, ok := stores[path.end()]; a.Level < store.LevelBelated && (ok || store.Level(v.Level) < store.LevelBelated) {
-			l.BelowLevel[statefile.OutletPrefix+path[1]] = path.end()
-		}
 		limits := stores[path.end()].Limits
 		if _, st := v.StoreNamed(path.end()); len(limits) == 0 && p.unknown[path.end()] && mayDiscard(v, st) {
 			limits = []durableLimit{{}}
@@ -200,7 +195,7 @@ func (p *capacityPoller) whyUnknown(limit downstreamLimit) string {
 	path, limited := limit.Path, limit.Free != amount{math.MaxUint64, math.MaxUint64}
 	for i, name := range path {
 		if p.unknown[name] {
-			return fmt.Sprintf("no leader of store %s says how much room is left; see perdure status, and upgrade servers of release 0.4.0", name)
+			return fmt.Sprintf("no leader of store %s says how much room is left; see perdure status", name)
 		}
 		if limited && !limit.Refuses && i > 0 && p.view.Pair(path[i-1], name).Paused {
 			return fmt.Sprintf("link %s is paused, and store %s may fill meanwhile; resume the link", p.view.Pair(path[i-1], name).Link, path.end())

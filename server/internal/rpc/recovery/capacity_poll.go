@@ -25,7 +25,7 @@ type capacityRequest struct {
 
 // storeCapacity has the limits and backlogs of a store, as its leader reports them.
 type storeCapacity struct {
-	Level               store.Level           `json:"level"`
+	Level               store.Level           `json:"level"` // release 0.6 reads it
 	Limits              []durableLimit        `json:"limits"`
 	Refusing            []durableLimit        `json:"refusing"` // these make a link wait
 	InFlightDeadLetters amount                `json:"dying"`    // to the store

@@ -48,7 +48,6 @@
 //
 // East returns, and the export sends 3 and 4. Billing gets both. Mail gets 3, and the response names it as full.
 // When mail has room again, a second run gives it 4, and gives billing nothing.
-// Below store.LevelDebts, a store cannot record such a partial recovery, so billing also gets 4 only in the second run.
 //
 // # Limits
 //
@@ -65,7 +64,6 @@
 //	export_store.go         sends the lost messages of one store
 //	export_options.go       reads the operator's options for one store
 //	export_dryrun.go        answers a dry run, on the leader
-//	export_oldleader.go     completes the answer of a leader of release 0.4.0
 //	export_republished.go   omits the messages that a publisher has sent again before a link
 //	export_report.go        reports the messages that stay out
 //	export_topology.go      sends the old topology of a virtual host

@@ -80,8 +80,6 @@ func (x *export) fail(err error) error {
 	return err
 }
 
-func (x *export) recoverable() bool { return uint32(x.view.Level) >= uint32(store.LevelRecover) }
-
 // selects reports whether the call is about a state. The files of a lost revision and of one cluster's promotion have no number.
 func (x *export) selects(state *savedState) bool {
 	return state.Promotion == x.promotion || state.Promotion == 0
@@ -126,10 +124,6 @@ func (x *export) run(ctx context.Context) error {
 	if x.request.GetMark() {
 		return x.mark(ctx, saved, len(warnings)+x.unsure == 0)
 	}
-	if len(plan) > 0 && !x.recoverable() {
-		x.note("perdure cluster recover needs level 2, which perdure realm upgrade brings; " +
-			"until then, each import of these messages sends them to all durables and links")
-	}
 	if err := x.sendLeftOut(); err != nil {
 		return err
 	}
@@ -144,7 +138,7 @@ func (x *export) run(ctx context.Context) error {
 // sendLost reads a state from its server a second time, piece by piece, and sends its lost messages and then its lost deletions.
 func (x *export) sendLost(ctx context.Context, source *lostSource, remains map[string]*store.Remains, later []map[string]*store.Remains) error {
 	from := &perdurepb.LostSource{
-		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: x.recoverable(),
+		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: true,
 	}
 	if states.IsOfMissing(source.File) {
 		from.Promotion = 0

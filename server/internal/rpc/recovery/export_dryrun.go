@@ -18,7 +18,7 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// dryRunRequest asks the leader of a store what a recovery would do with some messages. Release 0.4.0 knows only the first two fields.
+// dryRunRequest asks the leader of a store what a recovery would do with some messages.
 type dryRunRequest struct {
 	Store string              `json:"store"`
 	Lost  []store.LostMessage `json:"lost"`
@@ -45,13 +45,12 @@ type reservations struct {
 	Full map[string]bool   `json:"Full"`
 }
 
-// dryRunResponse has the messages that the store still needs, in their order. Missing has the labels of their targets that do not exist.
+// dryRunResponse has the messages that the store still needs, in their order.
 type dryRunResponse struct {
-	Lost    []store.LostMessage `json:"lost"`
-	Missing []string            `json:"missing"`
-	Unsure  int                 `json:"unsure"` // see store.Store.Unsure
+	Lost   []store.LostMessage `json:"lost"`
+	Unsure int                 `json:"unsure"` // see store.Store.Unsure
 
-	Filtered              bool                         `json:"judged"` // false from release 0.4.0, which sets none of the following
+	Filtered              bool                         `json:"judged"` // always true; release 0.6 reads it
 	Born                  map[message.ID]int64         `json:"born"`
 	LeftOut               map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
 	Reserved              reservations                 `json:"taken"`
@@ -70,7 +69,7 @@ func (a *dryRunResponse) leaveOut(why, target string) {
 }
 
 func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunResponse, error) {
-	v, missing := r.Realm.View(), map[string]bool{}
+	v := r.Realm.View()
 	a := dryRunResponse{Filtered: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	r.advanceTime(ctx, v, q.Store)
 	a.Refusal = r.shortage(v, q.Store)
@@ -88,9 +87,6 @@ func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunRespon
 			l, needed := st.Due(l)
 			if needed && f.keeps(&l, q.Meta[l.ID]) {
 				a.Lost = append(a.Lost, l)
-				for _, name := range st.Missing(l.Durables) {
-					missing[targetLabel(name, false)] = true
-				}
 			}
 		}
 		a.Reserved, a.FullDeadLetterTargets, a.Advice = reservations{f.reserved, f.full}, f.fullDeadLetterTargets, f.advice
@@ -99,13 +95,12 @@ func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunRespon
 	if err == nil && !leads {
 		err = fmt.Errorf("server %s does not lead it any more", r.Process.Name)
 	}
-	a.Missing = slices.Sorted(maps.Keys(missing))
 	return a, err
 }
 
 // advanceTime lets the time of a store catch up, if this server leads it.
 func (r *Recoverer) advanceTime(ctx context.Context, v *catalog.View, name string) {
-	if v == nil || uint32(v.Level) < uint32(store.LevelRecover) {
+	if v == nil {
 		return
 	}
 	c, _ := v.StoreNamed(name)
@@ -208,7 +203,7 @@ func (f *dryRun) dropExcluded(c *candidate) bool {
 		return why != ""
 	})
 	_, taken := f.svc.DurableByName(f.st.ID(), retentionLabel)
-	if retains && f.Without[retentionLabel] != "" && !taken && (f.allowsPartial() || len(c.Durables) == 0) {
+	if retains && f.Without[retentionLabel] != "" && !taken {
 		f.response.leaveOut(whyGivenUp, retentionLabel)
 		c.Rest, c.Unretained, retains = true, true, false
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/store"
 )
 
 // maxLeftOutPerFrame bounds the counts in one frame.
@@ -15,7 +14,7 @@ const maxLeftOutPerFrame = 512
 // leftOutKey names the messages that the report counts together.
 type leftOutKey struct{ store, why, target string }
 
-// addDryRun adds the result of a dry run to the report. Clients of release 0.4.0 show only the notes.
+// addDryRun adds the result of a dry run to the report.
 func (x *export) addDryRun(name string, a *dryRunResponse) {
 	x.full[name] = a.Reserved.Full
 	maps.Copy(x.reserved, a.Reserved.Used)
@@ -23,9 +22,6 @@ func (x *export) addDryRun(name string, a *dryRunResponse) {
 		for target, n := range targets {
 			x.leftOut[leftOutKey{name, why, target}] += n
 		}
-	}
-	if !a.Filtered && len(a.Lost) > 0 {
-		x.note("the leader of store %s runs release 0.4.0, whose recovery discards newer messages at a limit, and revives expired ones; upgrade it first", name)
 	}
 	if a.Refusal != "" && len(a.Lost) > 0 {
 		x.note("%s", a.Refusal)
@@ -35,8 +31,7 @@ func (x *export) addDryRun(name string, a *dryRunResponse) {
 		x.note("lost values of store %s have expired, so the recovery deletes the older values of their keys; --expired cannot bring them afterwards", name)
 	}
 	if len(a.LeftOut[whyExpired]) > 0 {
-		x.note("lost messages of store %s have expired, and stay out; "+
-			"with --expired, or with the command line of release 0.4.0, their times to live begin again", name)
+		x.note("lost messages of store %s have expired, and stay out; with --expired, their times to live begin again", name)
 	}
 	if len(a.LeftOut[whyTemporary]) > 0 {
 		x.noteTemporary(name)
@@ -56,15 +51,6 @@ func (x *export) noteRemedies(name string, a *dryRunResponse) {
 	}
 	if a.EvictsRetained && a.Refusal == "" && a.LeftOut[whyFull][storeLabel] > 0 {
 		x.note("store %s is full, and retains what its subscribers acknowledge; raise its limit for the recovery", name)
-	}
-	if uint32(x.view.Level) >= uint32(store.LevelDebts) {
-		return
-	}
-	if a.LeftOut[whyFull][retentionLabel] > 0 {
-		x.note("the durables of store %s wait for its retention, also with --without retention; raise its limit, or run perdure realm upgrade", name)
-	}
-	if len(a.LeftOut[whyExpired])+len(a.LeftOut[whyGivenUp]) > 0 {
-		x.note("below level 3, choose --expired and --without now; a later run brings no message that retention or another target has got")
 	}
 }
 

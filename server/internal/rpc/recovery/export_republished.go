@@ -44,9 +44,6 @@ func (r *Recoverer) onRepublished(ctx context.Context, q republishedRequest) (a 
 
 // withoutRepublished leaves out the messages that links bring again, because their publishers have repeated them. batches has the messages.
 func (x *storeExport) withoutRepublished(ctx context.Context, lost []store.LostMessage, batches []statefile.Batch) ([]store.LostMessage, error) {
-	if !x.recoverable() {
-		return lost, nil
-	}
 	republished := map[message.ID]bool{}
 	for _, path := range pathsTo(x.view, x.name) {
 		asked, ids, err := x.atFirstStore(ctx, path, lost, batches)

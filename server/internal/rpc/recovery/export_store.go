@@ -167,7 +167,7 @@ func (x *storeExport) askLeader(ctx context.Context) ([]store.LostMessage, error
 	if len(x.lost) == 0 || !exists && x.lost[0].Deleted {
 		return nil, nil
 	}
-	virtual, topology := virtualStore(x.view, x.name)
+	_, topology := virtualStore(x.view, x.name)
 	if topology {
 		x.note("the newest changes of queues, exchanges and bindings in store %s are not recovered; "+
 			"perdure site lost --definitions prints those that you must declare again", x.name)
@@ -190,22 +190,14 @@ func (x *storeExport) askLeader(ctx context.Context) ([]store.LostMessage, error
 		q.Links = *x.links
 	}
 	a, err := dryRunCall.Ask(ctx, x.Peers, leader, q)
-	switch {
-	case peers.IsRefusal(err) && !x.recoverable() && x.lost[0].Deleted:
-		return nil, nil
-	case peers.IsRefusal(err) && !x.recoverable(): // the leader runs release 0.3.0
-		return x.lost, nil
-	case err != nil:
+	if err != nil {
 		return nil, x.fail(fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the export is incomplete, because the leader of store %s does not answer: %v; try again",
 			x.name, fault.Plain(err)))
 	}
 	x.unsure += a.Unsure
 	x.born = a.Born
 	x.addDryRun(x.name, &a)
-	if a.Filtered {
-		return a.Lost, nil
-	}
-	return x.filterForOldLeader(x.name, virtual, &a), nil
+	return a.Lost, nil
 }
 
 func (x *storeExport) protos(list []store.LostMessage) (out []*perdurepb.Lost) {

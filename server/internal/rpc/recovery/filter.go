@@ -142,7 +142,7 @@ func (t *targetFilter) decide(c candidate) (v decision) {
 		lives = true
 	}
 	t.keepOrder(c, &v)
-	v.stores = v.has("") && (t.allowsPartial() || !v.waits())
+	v.stores = v.has("")
 	for i := range v.targets {
 		p := &v.targets[i]
 		if p.why != "" || !v.stores {
@@ -180,22 +180,16 @@ func (t *targetFilter) reservedIn(label string) amount {
 	return t.reserved[label].plus(t.tentative[label])
 }
 
-// allowsPartial reports whether the store can give a message to some targets now, and to the others in a later run.
-func (t *targetFilter) allowsPartial() bool { return t.svc.Level() >= store.LevelDebts }
-
 // decideRetention adds retention to the targets of a message, and reports whether the message lives there.
-// Below store.LevelDebts, retention gets each message that a durable gets, so it always needs room.
 func (t *targetFilter) decideRetention(c candidate, v *decision) (lives bool) {
 	const name = statefile.RetainedName
 	d, exists := t.findTarget(c, name)
 	v.unretainable = !exists || t.expired(c, d)
-	switch wanted := !v.unretainable && !c.Unretained; {
-	case len(c.Durables) == 0, wanted && (v.has("") || !v.waits()):
+	wanted := !v.unretainable && !c.Unretained
+	if len(c.Durables) == 0 || wanted && (v.has("") || !v.waits()) {
 		p := t.decideTarget(c, name)
 		v.targets = append(v.targets, p)
 		return p.why == ""
-	case exists && !t.allowsPartial() && v.has(""):
-		v.targets = append(v.targets, t.checkLimit(c, targetDecision{oldName: name, name: name, adds: 1}, d))
 	}
 	return false
 }

@@ -19,7 +19,6 @@ import (
 // also for the durable's own lost messages. So the order of stores, calls and runs does not matter.
 //
 // This check protects the lost message. The log of each store protects the newer ones when it arrives (store/belated.go).
-// Below store.LevelBelated, the recovery forwards no message to a durable that may discard or replace another one.
 
 // ttlOverhead bounds how much a message grows when a recovery rewrites its time to live.
 const ttlOverhead = 16
@@ -114,9 +113,6 @@ func (t *targetFilter) checkDownstream(p targetDecision, label, name string, lim
 	p.downstream, p.downstreamBytes = limits, bytes
 	for i := 0; i < len(limits) && !t.full[label]; i++ {
 		r := limits[i]
-		if !t.flagsRecovered() && !r.Refuses {
-			r.WhyUnknown = upgradeAdvice(t.st.Name())
-		}
 		if !t.fits(r, r.sizeOf(bytes)) {
 			t.full[label] = true
 			if r.Refuses && r.WhyUnknown == "" {
@@ -130,15 +126,6 @@ func (t *targetFilter) checkDownstream(p targetDecision, label, name string, lim
 		p.why, p.refuses, p.blockedBy = whyFull, slices.Contains(t.refusing, label), label
 	}
 	return p
-}
-
-// flagsRecovered reports whether the store flags recovered messages, so that they displace no newer ones downstream.
-func (t *targetFilter) flagsRecovered() bool { return t.svc.Level() >= store.LevelBelated }
-
-// upgradeAdvice says why messages wait for a store that neither sets nor reads the flag of a recovered message.
-func upgradeAdvice(name string) string {
-	return fmt.Sprintf("they could displace newer ones on their way while store %s is below level %d; upgrade all servers, and run perdure realm upgrade",
-		name, store.LevelBelated)
 }
 
 // inFlightTo sums the messages that may be in flight to a discarding durable of the store.
@@ -171,9 +158,6 @@ func (t *targetFilter) checkLink(c candidate, p targetDecision) targetDecision {
 		limit.replaces = slices.ContainsFunc(c.downstream.Keys, func(k downstreamKey) bool { return k.Limit == at && k.Value != nil })
 		limits = append(limits, limit)
 		p.ownBatch = p.ownBatch || limit.Free.Bytes != math.MaxUint64 && !limit.Refuses
-	}
-	if low := t.links.BelowLevel[p.oldName]; low != "" && t.flagsRecovered() { // it would refuse the flag
-		limits = append(limits, downstreamLimit{WhyUnknown: upgradeAdvice(low)})
 	}
 	to := strings.TrimPrefix(p.name, statefile.OutletPrefix)
 	return t.checkDownstream(t.checkLastValues(c, p), "the stores behind "+targetLabel(p.name, false), to, limits, c.downstream.Bytes)

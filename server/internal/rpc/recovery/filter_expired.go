@@ -39,10 +39,6 @@ func (t *targetFilter) checkExpired(c candidate, p targetDecision, d store.Durab
 	}
 	p.deadLetter, p.deadLetterLimits = true, t.deadLetterLimits[d.ID()]
 	target := deadLetterLabel(p.name, t.virtual)
-	if len(p.deadLetterLimits) > 0 && !t.flagsRecovered() {
-		t.full[target] = true
-		t.advise("expired messages of store %s wait, because %s", t.st.Name(), upgradeAdvice(t.st.Name()))
-	}
 	blocked := t.full[target] || slices.ContainsFunc(p.deadLetterLimits, func(r deadLetterLimit) bool {
 		sum := t.reservedIn(r.key).plus(r.inFlight).plus(c.asDeadLetter())
 		full := !r.free.holds(sum)
@@ -97,16 +93,7 @@ func (t *targetFilter) deadLetterLinkLimits(letters string) (limits []deadLetter
 	if links == nil {
 		return nil
 	}
-	downstream := slices.Clone(links.Limits)
-	for _, low := range links.BelowLevel {
-		if t.flagsRecovered() {
-			downstream = append(downstream, downstreamLimit{Label: qualifiedLabel(storeLabel, low), WhyUnknown: upgradeAdvice(low)})
-		}
-	}
-	for _, r := range downstream {
-		if r.Refuses && !t.flagsRecovered() { // any limit would demand an upgrade
-			continue
-		}
+	for _, r := range links.Limits {
 		if r.LastValue != nil { // a dead letter has a new origin
 			r.WhyUnknown = r.Label + " would take their dead letters for its newest values; remove it, or give them up with --without"
 		}

@@ -89,7 +89,7 @@ func valuesOf(st store.Store, d store.Durable, keys [][]byte) map[int]*valueOrig
 func (t *targetFilter) checkLastValues(c candidate, p targetDecision) targetDecision {
 	for _, k := range c.downstream.Keys {
 		limit := t.links.Limits[k.Limit]
-		if p.why != "" || !t.flagsRecovered() || k.Value == nil || !slices.Contains(c.downstream.Limits[p.oldName], k.Limit) {
+		if p.why != "" || k.Value == nil || !slices.Contains(c.downstream.Limits[p.oldName], k.Limit) {
 			continue
 		}
 		if t.ordered(*k.Value, c, limit.LastValue.Path) {

@@ -62,7 +62,6 @@ func (t *targetFilter) limitsReached(c candidate, outlet string) []int {
 
 // keepOrder lets all targets wait, from the first message on that would come late to a store which may have kept it.
 func (t *targetFilter) keepOrder(c candidate, v *decision) {
-	allWait := !t.allowsPartial() && v.waits()
 	for _, k := range t.links.Progress {
 		if t.full[linkOrderLabel] || t.full[storeLabel] || !k.Unreachable && !k.has(c) {
 			continue
@@ -70,7 +69,7 @@ func (t *targetFilter) keepOrder(c candidate, v *decision) {
 		outlet := statefile.OutletPrefix + k.Path[1]
 		waits := func(p targetDecision) bool {
 			forCapacity := p.why == whyFull && !p.valueConflict // a newer value stays, so the wait would never end
-			return p.name == outlet && (forCapacity || p.why == "" && allWait)
+			return p.name == outlet && forCapacity
 		}
 		if slices.ContainsFunc(v.targets, waits) && t.st.InOrder(c.LostMessage) {
 			t.full[linkOrderLabel] = true

@@ -23,8 +23,6 @@ import (
 const (
 	// maxPerTransaction bounds the messages or deletions of one transaction, so that its turns are short.
 	maxPerTransaction = 1024
-	// maxConflicts is how often in a row publishers may come between the filter and its transaction, below store.LevelOnlyAdds.
-	maxConflicts = 64
 	// A call waits so long in all, with such pauses, for messages in flight. They may count twice, or go elsewhere.
 	inFlightTimeout, inFlightPause = 3 * time.Second, 100 * time.Millisecond
 )
@@ -41,7 +39,6 @@ type recoverCall struct {
 	virtual       bool                       // the store has the messages of a virtual host
 
 	perTransaction int             // messages of the next transaction
-	conflicts      int             // transactions in a row
 	waited         time.Duration   // see inFlightTimeout
 	full           map[string]bool // by label
 	stored         map[int]bool    // positions
@@ -70,8 +67,7 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 	if f := cmp.Or(t.Admit(route.Publish), t.Held()); f != nil {
 		return nil, f
 	}
-	err = t.ReachLevel(ctx, store.LevelRecover, "the recovery of lost messages")
-	if err == nil && slices.ContainsFunc(m.GetMessages(), func(l *perdurepb.Lost) bool { return l.GetBorn() != 0 }) {
+	if slices.ContainsFunc(m.GetMessages(), func(l *perdurepb.Lost) bool { return l.GetBorn() != 0 }) {
 		_, err = t.Propose(ctx, noopCommand())
 	}
 	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
@@ -163,21 +159,13 @@ func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err er
 		r.waited += time.Since(began)
 		return from, nil
 	}
-	command := &statepb.Transact{Settles: buffers, Removes: tx.removes}
+	command := &statepb.Transact{Settles: buffers, Removes: tx.removes, OnlyAdds: !r.request.GetOfPublisher()}
 	batches, err := tx.encodeBatches(command)
 	if errors.Is(err, message.ErrFull) && tx.halve() {
 		return from, nil
 	}
-	if errors.Is(err, message.ErrFull) && len(tx.batches) > 1 { // the copies of one message do not fit into one transaction
-		tx.full[deadLetterLabel(tx.batches[1].decisions[0].targets[0].name, r.virtual)] = true
-		return from, nil
-	}
 	if err != nil {
 		return from, err
-	}
-	if full := tx.guardCapacity(command); full != "" {
-		tx.halveOrMarkFull(full)
-		return from, nil
 	}
 	if len(batches)+len(command.Removes) > 0 {
 		result, err := submit.One[store.Result](ctx, r.leader.Service.Group, store.AppendTransact(nil, 0, 0, 1, command, batches...))
@@ -197,7 +185,7 @@ func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err er
 		return from, nil
 	}
 	tx.countLeftOut()
-	r.conflicts, r.perTransaction = 0, min(2*r.perTransaction, maxPerTransaction)
+	r.perTransaction = min(2*r.perTransaction, maxPerTransaction)
 	return tx.to, nil
 }
 

@@ -13,12 +13,11 @@ import (
 
 // targetBatch has messages that go to the same targets, and have one series. It becomes one statepb.Post of the transaction.
 type targetBatch struct {
-	*statepb.Recovery        // nil if only is set
-	only              uint64 // the durable that gets a copy of its own, below store.LevelDebts
-	ownBatch          bool   // see targetDecision.ownBatch
-	positions         []int
-	decisions         []decision
-	expired           map[uint64]expiredMessage // by durable: the last message that becomes a dead letter there, and needs capacity for that
+	*statepb.Recovery
+	ownBatch  bool // see targetDecision.ownBatch
+	positions []int
+	decisions []decision
+	expired   map[uint64]expiredMessage // by durable: the last message that becomes a dead letter there, and needs capacity for that
 }
 
 type expiredMessage struct {
@@ -37,14 +36,6 @@ func (tx *transaction) addToBatch(st store.Store, position int, c candidate, v d
 		tx.batches = append(tx.batches, &targetBatch{Recovery: r, ownBatch: alone})
 	}
 	tx.batches[len(tx.batches)-1].add(position, v)
-	for _, to := range v.targets {
-		if to.why == whyOwnCopy && tx.level < store.LevelDebts { // the store records no partial recovery, so the same transaction makes the copy
-			to.why = ""
-			p := &targetBatch{only: to.id}
-			p.add(position, decision{targets: []targetDecision{to}, ttl: 1})
-			tx.batches = append(tx.batches, p)
-		}
-	}
 }
 
 // recoveryOf describes one message to the store.
@@ -66,9 +57,6 @@ func (tx *transaction) recoveryOf(st store.Store, c candidate, v decision) *stat
 	}
 	if c.Alias != 0 && !r.Pays {
 		r.Aliases = []uint64{uint64(c.Alias)}
-	}
-	if tx.level < store.LevelDebts {
-		return r
 	}
 	r.Unretained = !retained
 	if c.Former != 0 {
@@ -100,7 +88,7 @@ func servedBy(st store.Store, c candidate, v decision) (aliases []uint64) {
 
 // join adds the description of one message, and reports whether the batch can have it.
 func (p *targetBatch) join(r *statepb.Recovery) bool {
-	if p.Recovery == nil || p.Series != r.Series || p.Pays != r.Pays || p.Unretained != r.Unretained || !slices.Equal(p.Durables, r.Durables) {
+	if p.Series != r.Series || p.Pays != r.Pays || p.Unretained != r.Unretained || !slices.Equal(p.Durables, r.Durables) {
 		return false
 	}
 	if (p.Served == nil) != (r.Served == nil) || (p.Former == nil) != (r.Former == nil) || r.Series != 0 && r.Numbers[0] <= p.Numbers[len(p.Numbers)-1] {
@@ -134,7 +122,7 @@ func (tx *transaction) encodeBatches(command *statepb.Transact) (batches [][]byt
 		if err != nil {
 			return nil, err
 		}
-		command.Posts = append(command.Posts, &statepb.Post{Store: tx.leader.Store.ID, Durable: p.only, Bytes: uint32(len(b)), Recovery: p.Recovery})
+		command.Posts = append(command.Posts, &statepb.Post{Store: tx.leader.Store.ID, Bytes: uint32(len(b)), Recovery: p.Recovery})
 		batches, size = append(batches, b), size+len(b)
 	}
 	return batches, nil

@@ -23,18 +23,13 @@ type transaction struct {
 	downstream []downstreamMeta // of the messages between them
 
 	// filterMessages sets these.
-	level          store.Level
-	lastID         message.ID
 	batches        []*targetBatch
 	removes        []*statepb.RemoveKeys             // of the keys whose lost values have expired
-	capacity       store.Room                        // of the store
-	evictsRetained bool                              // beyond that capacity, the store evicts retained messages
 	leftOut        perdurepb.RecoverMessagesResponse // only what stays out
 	fullAfter      map[string]bool                   // the targets that are full afterwards
 	again          bool                              // some targets need copies of their own, which the next transaction makes
 	awaitsInFlight bool                              // see targetFilter.awaitsInFlight
 
-	guarded []string // the labels of the targets for which guardCapacity has set a condition
 }
 
 // pollDownstream collects the limits downstream of the messages' targets. It asks other servers, so it comes before the turn.
@@ -70,8 +65,7 @@ func (tx *transaction) filterMessages(svc *service.Service, st store.Store) {
 	maps.Copy(t.full, tx.full)
 	t.refusing = slices.Clone(tx.response.Refusing)
 	t.orderBackPressure = slices.Contains(tx.response.Refusing, linkOrderLabel)
-	tx.level, tx.lastID, tx.fullAfter = svc.Level(), st.LastID(), t.full
-	tx.capacity, tx.evictsRetained = svc.RoomOf(st)
+	tx.fullAfter = t.full
 	seen := map[message.ID]bool{}
 	for i := tx.from; i < tx.to; i++ {
 		c, needed := tx.candidateAt(st, i)
@@ -144,7 +138,7 @@ func (tx *transaction) noteLeftOut(t *targetFilter, c candidate, v decision) {
 			left.Refusing = addSorted(left.Refusing, t.blockerLabel(p))
 		case p.why == whyFull:
 			left.Full = addSorted(left.Full, t.blockerLabel(p))
-		case p.why == whyOwnCopy && t.allowsPartial():
+		case p.why == whyOwnCopy:
 			tx.again = true
 		case p.deletes:
 			tx.removes = append(tx.removes, &statepb.RemoveKeys{Durable: p.id, Keys: []string{c.Keys[p.oldName]}, Lost: uint64(c.ID)})
@@ -161,67 +155,16 @@ func (tx *transaction) noteLeftOut(t *targetFilter, c candidate, v decision) {
 	}
 }
 
-// guardCapacity makes sure that a transaction discards nothing, or returns a target that has no room for it. Below store.LevelOnlyAdds,
-// the machine cannot check the capacity. Only new ids take capacity, so the transaction demands that the store has assigned none since the filter ran.
-func (tx *transaction) guardCapacity(command *statepb.Transact) (full string) {
-	if tx.level >= store.LevelOnlyAdds {
-		command.OnlyAdds = !tx.request.GetOfPublisher()
-		return ""
-	}
-	sums := map[string]amount{}
-	fits := func(target string, capacity store.Room, more amount) bool {
-		sums[target] = sums[target].plus(more)
-		return capacity.Fits(sums[target].Messages, sums[target].Bytes)
-	}
-	for i, p := range tx.batches {
-		each := (int(command.Posts[i].Bytes) + len(p.positions) - 1) / len(p.positions)
-		for _, v := range p.decisions {
-			if tx.evictsRetained && !tx.request.GetOfPublisher() && !fits(storeLabel, tx.capacity, amount{1, uint64(each)}) {
-				return storeLabel
-			}
-			for _, to := range v.targets {
-				if to.why != "" || !to.discards {
-					continue
-				}
-				if target := targetLabel(to.name, tx.virtual); !fits(target, to.capacity, amount{to.adds, uint64(each)}) {
-					return target
-				}
-			}
-		}
-	}
-	if len(sums) > 0 {
-		tx.guarded = slices.Collect(maps.Keys(sums))
-		command.Conditions = []*statepb.Condition{{Store: tx.leader.Store.ID, LastId: uint64(tx.lastID)}}
-	}
-	return ""
-}
-
 // halve lets the next transaction try fewer messages. It reports false if this one has only one.
 func (tx *transaction) halve() bool {
 	tx.perTransaction = max(1, (tx.to-tx.from)/2)
 	return tx.to-tx.from > 1
 }
 
-// halveOrMarkFull takes a target for full if not even one message fits.
-func (tx *transaction) halveOrMarkFull(target string) {
-	if !tx.halve() {
-		tx.full[target] = true
-	}
-}
-
 // handleRefusal prepares the next transaction after a refusal, or returns the error that ends the call.
 func (tx *transaction) handleRefusal(ctx context.Context, r store.Result) error {
 	switch {
 	case r.Code == store.Conflict && r.First == 0: // a link or another call has brought one of them meanwhile
-		return nil
-	case r.Code == store.Conflict && tx.conflicts < maxConflicts:
-		tx.conflicts++
-		return nil
-	case r.Code == store.Conflict:
-		tx.conflicts = 0
-		for _, target := range tx.guarded { // their room is never certain, and the other targets must not wait for them
-			tx.full[target] = true
-		}
 		return nil
 	case r.Code != store.StoreFull:
 		return fault.OfResult(r)

@@ -3,7 +3,6 @@ package recovery
 import (
 	"slices"
 
-	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm/catalog"
@@ -25,12 +24,6 @@ func virtualStore(v *catalog.View, name string) (hasMessages, hasTopology bool) 
 		}
 	}
 	return false, false
-}
-
-// isBuffer reports whether a durable is a dead-letter buffer.
-func isBuffer(durable string) bool {
-	_, ok := deadletter.Parse(durable)
-	return ok
 }
 
 // queueOf returns the name of a durable's queue, or "". It returns only the start of a long name.

@@ -6,7 +6,6 @@ import (
 
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
-	"github.com/perdure/perdure/store"
 )
 
 const oldID, newID = "tej7m2ec6e-2", "uej7m2ec6e-7"
@@ -26,11 +25,6 @@ func TestQueuesKeepTheirNames(t *testing.T) {
 		}
 		if got := (&pendingDeadLetters{byName: index}).targetOf(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
 			t.Errorf("the dead letters for %s go to %q", queue, got)
-		}
-		var x export
-		x.filterForOldLeader("amqp", true, &dryRunResponse{Lost: []store.LostMessage{{Durables: []string{old}}}, Missing: []string{"durable " + old}})
-		if len(x.notes) != 1 || !strings.Contains(x.notes[0], "an earlier queue "+queue+" of store") {
-			t.Errorf("%s has the notes %q", queue, x.notes)
 		}
 	}
 }

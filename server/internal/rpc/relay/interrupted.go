@@ -25,7 +25,7 @@ import (
 //
 // A relaying server cancels its stream to the leader in both cases, and gRPC carries no reason
 // for that. So the relaying server announces an interruption with a call of its own, before it
-// cancels. Servers of earlier versions neither make that call nor know it.
+// cancels.
 
 const (
 	// relayedStream is the metadata with the number of a relayed stream.

@@ -167,9 +167,6 @@ func (r *Relay) reach(ctx context.Context, to catalog.Server) error {
 	if !up {
 		return lost
 	}
-	if len(r.Peers.Lacking(ctx, peers.FeatureRelay, map[uint64]string{to.ID: to.Name}, peers.AskIfNeeded)) > 0 {
-		return errors.New("server " + to.Name + " runs an earlier version, which takes no relayed calls")
-	}
 	c, err := r.Conn(to)
 	if err != nil {
 		return err

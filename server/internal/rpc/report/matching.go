@@ -12,8 +12,8 @@ import (
 // costlyStores bounds the stores of a cluster whose matchers get a warning.
 const costlyStores = 20
 
-// costlyMatchers warns of the matchers of a service that exceed their budget. An earlier version has
-// created them, or a load or a definition has brought them.
+// costlyMatchers warns of the matchers of a service that exceed their budget. Old data,
+// a load or a definition has brought them.
 func costlyMatchers(ctx context.Context, h *hosted.Service) []string {
 	var warnings []string
 	err := h.Group.Do(ctx, func(cluster.Now) {

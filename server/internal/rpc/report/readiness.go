@@ -23,7 +23,7 @@ import (
 // ready.
 func (rep *Reporter) Unready() []string { return slices.Concat(rep.problems()) }
 
-// problems lists the reasons why this server is not ready, and its clusters that are suspended or wait for their standby site.
+// problems lists the reasons why this server is not ready, and its pauses: for the rise of the realm, a suspension or a standby site.
 func (rep *Reporter) problems() (problems, pauses []string) {
 	if rep.Process.Stopping() {
 		return []string{"the server is stopping"}, nil
@@ -45,6 +45,9 @@ func (rep *Reporter) problems() (problems, pauses []string) {
 		problems = append(problems, why)
 	}
 	v := rep.Realm.View()
+	if why := rep.Realm.BelowMinimum(v); why != "" {
+		pauses = append(pauses, why)
+	}
 	for i := range v.Clusters {
 		c := &v.Clusters[i]
 		suspended := false

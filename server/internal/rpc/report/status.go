@@ -15,7 +15,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/translate"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/service"
@@ -174,7 +173,7 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 	out.Sites, out.Forming = rep.Services.SitesOf(ctx, c), c.HasSites() && c.Forming()
 	warning := func(kind string, texts ...string) { addToCluster(out, findings.Warnings(kind, texts...)...) }
 	problem := func(kind string, texts ...string) { addToCluster(out, findings.Problems(kind, texts...)...) }
-	problem(findings.DefinitionWaits, rep.unplaced(ctx, v, c, m.GetLedOnly())...)
+	problem(findings.DefinitionWaits, rep.unplaced(c)...)
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() {
 			warning(findings.CostlyMatchers, costlyMatchers(ctx, h)...)
@@ -189,7 +188,6 @@ func (rep *Reporter) clusterStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 	}
 	problem(findings.Standby, rep.gateProblems(c, led)...)
-	problem(findings.Clock, timeProblems(led)...)
 	fullDisks, _ := rep.Finder.Room(c, out.Leader)
 	problem(findings.DiskFull, fullDisks)
 	if out.Suspended {
@@ -231,7 +229,7 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 		return st, nil
 	case h.Lost():
-		st.State, st.Detail, st.WaitsFor = "rejoining", h.Needs()+": "+h.Err.Error(), rep.awaitedServers(ctx, c)
+		st.State, st.Detail, st.WaitsFor = "rejoining", h.Needs()+": "+h.Err.Error(), rep.awaitedServers(c)
 		if h.CannotReturn() {
 			st.State = "fenced"
 		}
@@ -260,7 +258,7 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 		st.ArrivedBytes = h.Group.Arrived()
 		if status.Leader == 0 {
-			st.WaitsFor = rep.awaitedServers(ctx, c)
+			st.WaitsFor = rep.awaitedServers(c)
 		}
 	}
 	if since := h.ReadOnly.Load(); since != nil {
@@ -398,22 +396,16 @@ func addMatched(out *perdurepb.ClusterStatus, c *catalog.ClusterView, led *clust
 	}
 }
 
-// awaitedServers returns the servers that a service needs to return to its cluster with a new
-// replica, and that do not answer or do not know how. All servers of the cluster must.
-func (rep *Reporter) awaitedServers(ctx context.Context, c *catalog.ClusterView) (names []string) {
+// awaitedServers returns the servers of a cluster that are down, while a service waits to return with a new replica.
+func (rep *Reporter) awaitedServers(c *catalog.ClusterView) (names []string) {
 	if len(c.Present()) < 2 {
 		return nil
 	}
-	down, others := rep.Peers.Down(), c.Servers()
-	for id, name := range others {
+	down := rep.Peers.Down()
+	for id, name := range c.Servers() {
 		if down[id] {
 			names = append(names, name)
 		}
-	}
-	if len(names) == 0 {
-		ctx, cancel := context.WithTimeout(ctx, peers.StatusTimeout)
-		defer cancel()
-		return rep.Peers.Lacking(ctx, peers.FeatureReadmit, others, peers.AskAlways)
 	}
 	slices.Sort(names)
 	return names
@@ -457,65 +449,30 @@ func readOnlyPart(v *catalog.View, p catalog.Part) *perdurepb.ReadOnly {
 	return &perdurepb.ReadOnly{Until: translate.UntilText(r.Until), Why: r.Why}
 }
 
-// addLevels adds the levels of this server's replicas to a status.
+// addLevels adds the levels of the realm and of this server's replicas to a status.
 func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurepb.StatusResponse) {
-	r.Level, r.LevelWaits, r.HeldLevel = uint32(v.Level), rep.Realm.LevelWaits(v), rep.Realm.HeldLevel(v)
+	r.Level = uint32(v.Level)
+	r.LevelWaits, r.HeldLevel = rep.Realm.LevelWaits(v)
 	for _, out := range r.Clusters {
+		if why := rep.Realm.BelowMinimum(v); why != "" {
+			addToCluster(out, findings.Problems(findings.LevelWaits, why)...)
+		}
 		for _, h := range rep.Services.Of(out.Id) {
-			var have, needed store.Level
-			var what string
-			var warns bool // a healthy cluster in a rolling upgrade only wants the level
-			look := func(cluster.Now) {
-				have = h.Machine.Level()
-				what, needed = h.Machine.LevelWaits()
-				if warns = what != ""; !warns {
-					what, needed = h.Machine.LevelWanted()
-				}
-			}
-			if !h.Running() || rep.Process.Fitness.Hangs(h.Cluster) || h.Group.Do(ctx, look) != nil {
+			var have store.Level
+			if !h.Running() || rep.Process.Fitness.Hangs(h.Cluster) || h.Group.Do(ctx, func(cluster.Now) { have = h.Machine.Level() }) != nil {
 				continue // the status of the service says why
 			}
-			if out.Level = max(out.Level, uint32(have)); what == "" {
-				continue
-			}
-			if names := rep.Peers.Lacking(ctx, peers.FeatureLevel(uint32(needed)), v.ClusterByID(out.Id).ReplicaServers(), peers.AskNever); len(names) > 0 {
-				out.LevelWaits = fmt.Sprintf("%s waits for level %d, which these servers do not know: %s; upgrade them", what, needed, strings.Join(names, ", "))
-			} else if step := rep.Realm.LevelAwaits(uint32(needed)); step != "" {
-				out.LevelWaits = fmt.Sprintf("%s needs level %d, which waits for %s", what, needed, step)
-			}
-			if warns && out.LevelWaits != "" {
-				addToCluster(out, findings.Warnings(findings.LevelWaits, out.LevelWaits)...)
-			}
+			out.Level = max(out.Level, uint32(have))
 		}
 	}
 }
 
-// unplaced returns which durables of the definition a cluster lacks, and why. If the
-// leader runs a version that does not check this, a follower does. That takes long with many stores. So
-// with brief, the follower relies on the version that the leader has announced last.
-func (rep *Reporter) unplaced(ctx context.Context, v *catalog.View, c *catalog.ClusterView, brief bool) (notes []string) {
+// unplaced returns which durables of the definition a cluster lacks, and why. Only its leader knows that.
+func (rep *Reporter) unplaced(c *catalog.ClusterView) []string {
 	for _, h := range rep.Services.Of(c.ID) {
-		if !h.Running() {
-			continue
-		}
-		if h.Group.Leads() {
+		if h.Leads() {
 			return h.Unplaced()
 		}
-		leader, _ := h.Group.Leader()
-		if leader == 0 || brief && len(rep.Peers.Lacking(ctx, peers.FeatureAdoptDurable, map[uint64]string{leader: ""}, peers.AskNever)) == 0 {
-			continue
-		}
-		var list []store.Unplaced
-		definition := translate.Deployment(v.Revision, c)
-		err := h.Group.Do(ctx, func(cluster.Now) { list = h.Machine.Unplaced(definition) })
-		if err != nil || len(list) == 0 || len(rep.Peers.Lacking(ctx, peers.FeatureAdoptDurable, map[uint64]string{leader: ""}, peers.AskAlways)) == 0 {
-			continue
-		}
-		for _, u := range list {
-			notes = append(notes, fmt.Sprintf("durable %s of store %s is still the one that a subscriber made: the definition cannot adopt it while the leader runs an earlier version; upgrade all servers of the cluster",
-				u.Adopt.Durable.Name, u.Store))
-		}
-		return notes
 	}
 	return nil
 }

@@ -104,8 +104,6 @@ func (p *plan) checkLost(parts []*catalog.ClusterView) error {
 		case there && !c.Switching:
 			return fmt.Errorf("a majority of the servers of cluster %s in site %s answers; if they have lost their data, run perdure cluster force-quorum %s",
 				c.Name, other, p.only)
-		case p.anyone(func(t testimony) bool { return !t.Ends }):
-			return fmt.Errorf("a server of site %s runs an earlier release; upgrade it, or stop site %s and leave out --cluster", p.site.Name, other)
 		}
 	}
 	return nil

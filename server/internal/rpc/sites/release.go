@@ -66,7 +66,7 @@ func releasable(v *catalog.View, m *perdurepb.ReleaseSiteRequest) ([]*catalog.Cl
 	switch {
 	case err != nil:
 		return nil, err
-	case v.Level >= catalog.LevelSites && slices.ContainsFunc(clusters, func(c *catalog.ClusterView) bool { return !c.HasSites() && len(c.All()) > len(c.Services) }):
+	case slices.ContainsFunc(clusters, func(c *catalog.ClusterView) bool { return !c.HasSites() && len(c.All()) > len(c.Services) }):
 		return clusters, nil // its former standbys are among those without a vote
 	case v.SiteNamed(m.GetSite()) == nil:
 		return nil, fault.NoSuchSite(m.GetSite(), v.SiteNames())

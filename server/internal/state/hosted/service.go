@@ -51,7 +51,8 @@ type Service struct {
 // Progress is what changes while a service exists. Its copies share it, and any goroutine may use it.
 type Progress struct {
 	Reader    atomic.Bool                         // whether it is a read replica
-	hasStores atomic.Bool                         // see defined
+	hasStores atomic.Bool                         // see Defined
+	risen     atomic.Bool                         // see Risen
 	Revision  atomic.Uint64                       // of the definition that the service is known to have applied
 	Suspended atomic.Bool                         // whether the cluster is suspended, as this replica has applied it
 	ReadOnly  atomic.Pointer[ReadOnlyStoresSince] // as this replica has applied it
@@ -109,16 +110,25 @@ func (h *Service) Joined() bool {
 	return h.votes() || h.Reader.Load() && h.Running() && h.Group.Learns()
 }
 
-// Defined reports whether the service has applied a definition. Before that, a new cluster has
-// no stores. It asks the group only until it has.
+// Defined reports whether the service has applied a definition. Before that, a new cluster has no stores.
 func (h *Service) Defined() bool {
-	if h.hasStores.Load() {
+	return h.hasReached(&h.hasStores, func() bool { return h.Machine.Revision() > 0 })
+}
+
+// Risen reports whether the service has the level at which it may serve clients.
+func (h *Service) Risen() bool {
+	return h.hasReached(&h.risen, func() bool { return h.Machine.Level() >= cluster.MinimumLevel })
+}
+
+// hasReached reports a fact that stays true. It asks the group only until known is set.
+func (h *Service) hasReached(known *atomic.Bool, fact func() bool) bool {
+	if known.Load() {
 		return true
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), submit.Timeout)
 	defer cancel()
-	err := h.Group.Do(ctx, func(cluster.Now) { h.hasStores.Store(h.Machine.Revision() > 0) })
-	return err != nil || h.hasStores.Load() // the caller learns of the error by itself
+	_ = h.Group.Do(ctx, func(cluster.Now) { known.Store(fact()) }) // after an error the fact is not known, and the client tries again
+	return known.Load()
 }
 
 // Lost reports whether the service does not run because it may have forgotten something.

@@ -9,7 +9,6 @@ import (
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
 )
 
@@ -30,17 +29,11 @@ func (n *Node) Confirm(ctx context.Context) error {
 	for _, c := range places {
 		n.Process.Spawn(func() { answers <- n.confirmAt(ctx, c) })
 	}
-	earlier := false // a core server runs a release that does not know the question
 	for range len(places) + 1 {
-		err := <-answers
-		if err == nil {
+		if <-answers == nil {
 			n.confirmed.Store(began)
 			return nil
 		}
-		earlier = earlier || peers.IsRefusal(err)
-	}
-	if earlier {
-		return nil
 	}
 	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "server %s reaches no majority of the core servers, so it cannot tell whether it knows the newest definition; see perdure status", n.Process.Name)
 }

@@ -232,8 +232,8 @@ func (n *Node) dropReplica() error {
 	return n.Seats.Take(catalog.RealmGroup, seat, 0)
 }
 
-// ownID returns the id of this server, 0 if it is not known yet. Earlier versions did not
-// record that of a core server.
+// ownID returns the id of this server, 0 if it is not known yet. An identity file from before
+// release 0.2.0 lacks that of a core server.
 func (n *Node) ownID(id *datadir.Identity) uint64 {
 	if id.Server != 0 {
 		return id.Server

@@ -13,7 +13,6 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/peers"
-	"github.com/perdure/perdure/server/internal/base/submit"
 )
 
 // GetRealm implements perdurepb.AdminServer.
@@ -95,23 +94,6 @@ func history(v *catalog.View, m *perdurepb.RealmHistoryRequest) *perdurepb.Realm
 		add(nil)
 	}
 	return r
-}
-
-// packFrom is how many bytes of whole revisions make the leader raise the level, so that the realm packs
-// them. Smaller histories leave the way back to release 0.2.0 open.
-const packFrom = 16 << 20
-
-// packHistory raises the level of a realm with a large history, if this server leads it and all core servers
-// know that level.
-func (n *Node) packHistory(ctx context.Context, v *catalog.View) {
-	if g := n.Group(); g == nil || !g.Leads() || v == nil || v.Level >= catalog.LevelPack || v.WholeBytes() < packFrom {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
-	defer cancel()
-	if err := n.ReachRealmLevel(ctx, catalog.LevelPack, "packing the history of the realm"); err != nil {
-		n.logger.Debug("the history of the realm is not packed yet", "err", err)
-	}
 }
 
 // portable is the newest revision in its portable form. Clients ask for it often, and computing it

@@ -54,6 +54,7 @@ type Node struct {
 	cores     atomic.Pointer[coreServers]
 	moved     atomic.Pointer[map[string]string] // addresses of core servers that are not where --core says
 	confirmed atomic.Pointer[confirmation]      // see Informed
+	older     atomic.Pointer[[]string]          // the servers that keep the realm below the minimum level
 	formation *formation
 	logger    *slog.Logger
 
@@ -273,7 +274,6 @@ func (n *Node) runReplica(ctx context.Context) error {
 			n.stop() // it may have returned with another replica meanwhile
 			return nil
 		case <-look.C:
-			n.packHistory(ctx, v)
 			n.compareViews(ctx)
 			answers := n.askOthers(ctx)
 			if err := n.superseded(answers); err != nil {

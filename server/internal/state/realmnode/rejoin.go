@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
-	"github.com/perdure/perdure/server/internal/base/peers"
 )
 
 // A core server that has lost its data returns to the realm group as a service returns to
@@ -176,13 +174,7 @@ func (n *Node) replace(got Readmitted) error {
 	if err := n.Seats.Take(catalog.RealmGroup, self.Seat, id); err != nil {
 		return err
 	}
-	founders := got.Founders
-	if len(founders) == 0 { // an earlier version answered, so the core servers have never changed
-		for _, m := range n.members(epochOfReplica(id)) {
-			founders = append(founders, m.Replica)
-		}
-	}
-	if err := n.Engines.Create(datadir.RealmMode, datadir.NewCopy{ID: n.copyNumber(id), Replica: id, Voters: founders}); err != nil {
+	if err := n.Engines.Create(datadir.RealmMode, datadir.NewCopy{ID: n.copyNumber(id), Replica: id, Voters: got.Founders}); err != nil {
 		return err
 	}
 	if err := n.Engines.Remove(datadir.RealmMode, n.copyNumber(old)); err != nil {
@@ -204,9 +196,6 @@ func (n *Node) Readmit(ctx context.Context, server uint64) (Readmitted, error) {
 	}
 	if h, err := n.formation.ask(ctx, core[i]); err == nil && !h.Lost {
 		return Readmitted{}, fmt.Errorf("core server %s at %s has its data; is another server started under its name?", h.Name, core[i].Addr)
-	}
-	if names := n.Peers.Lacking(ctx, peers.FeatureReadmit, n.Needed(core[i].Name), peers.AskAlways); len(names) > 0 {
-		return Readmitted{}, fmt.Errorf("a new replica needs all core servers; these do not answer, or must be upgraded first: %s", strings.Join(names, ", "))
 	}
 	n.applyCoreChange(ctx, n.View())
 	id, err := g.Readmit(ctx, core[i].Seat)

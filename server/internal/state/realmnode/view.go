@@ -68,7 +68,7 @@ func (n *Node) endPolls() {
 // older reports whether v is certainly older than have. The promotions come first. Within a revision, registrations
 // are only added, clusters only finish changes, and claims are only added until the next
 // epoch of a cluster. Other changes, such as a new address of a server, leave no count.
-// Then the position decides, which views of release 0.2.0 lack.
+// Then the position decides.
 func older(v, have *catalog.View) bool {
 	if have == nil || !have.Founded {
 		return false

@@ -1,13 +1,13 @@
 package route
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -77,17 +77,11 @@ func (t *Target) Neighbour(ctx context.Context, store uint64) (*Target, *fault.F
 	return &other, other.Arriving(ctx)
 }
 
-// RequireDurables returns an error if a member of the cluster does not know the extended state.
-func (fd *Finder) RequireDurables(ctx context.Context, c *catalog.ClusterView) error {
-	if why := fd.Peers.Lacking(ctx, peers.FeatureDurables, c.Servers(), peers.AskAlways).Until(); why != "" {
-		return fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "nothing was changed; cluster %s can do this when %s", c.Name, why)
+// rising returns the error for clients of a cluster that is below the minimum level, or nil.
+func (t *Target) rising() *fault.Fault {
+	if t.Service.Risen() {
+		return nil
 	}
-	return nil
-}
-
-// KnowsDurables reports whether the servers of a cluster have announced that they know the extended
-// state of package store. It does not ask them, and does not block.
-func (fd *Finder) KnowsDurables(cluster uint64) bool {
-	c := fd.Realm.View().ClusterByID(cluster)
-	return c != nil && len(fd.Peers.Lacking(context.Background(), peers.FeatureDurables, c.Servers(), peers.AskNever)) == 0
+	soon := fmt.Sprintf("server %s is raising the level of cluster %s; try again", t.finder.Process.Name, t.Cluster.Name)
+	return fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "%s", cmp.Or(t.finder.Realm.BelowMinimum(t.finder.Realm.View()), soon))
 }

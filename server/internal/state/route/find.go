@@ -150,6 +150,9 @@ func (fd *Finder) ready(t *Target) (*Target, error) {
 	if !t.Service.Defined() {
 		return nil, fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s has just begun, and server %s is giving it its stores; try again", t.Cluster.Name, fd.Process.Name)
 	}
+	if f := t.rising(); f != nil {
+		return nil, f
+	}
 	if f := t.Arriving(context.Background()); f != nil {
 		return nil, f
 	}
@@ -270,6 +273,9 @@ func (fd *Finder) ClusterTarget(name string) (*Target, error) {
 	t := fd.TargetOf(c, fd.Services.LeaderHere(c.ID))
 	t.call = true
 	if t.Service != nil {
+		if f := t.rising(); f != nil {
+			return nil, cmp.Or(t.Held(), f)
+		}
 		return t, nil
 	}
 	if f := t.Held(); f != nil { // it was elected, and cannot commit its first entry

@@ -161,24 +161,25 @@ func (t *Target) AwaitQuiet(ctx context.Context) (recalled uint64, err error) {
 }
 
 // ReachLevel raises the level of the cluster that t leads, unless it has the level. what names the
-// thing that needs it. The error names the servers or the operator's step for which the level waits.
+// thing that needs it. It fails if the realm does not have the level.
 func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string) error {
+	if level <= cluster.MinimumLevel && t.Service.Risen() {
+		return nil
+	}
 	var have store.Level
 	if err := t.Service.Group.Do(ctx, func(cluster.Now) { have = t.Service.Machine.Level() }); err != nil || have >= level {
 		return err
 	}
-	if f := t.finder.Realm.RefusesLevel(ctx, uint32(level), t.Cluster.ReplicaServers(), what); f != nil {
+	if f := t.finder.Realm.RefusesLevel(ctx, uint32(level), what); f != nil {
 		return f
 	}
+	s, err := t.Service.Group.Status(ctx)
+	if err != nil {
+		return err
+	}
 	command := store.AppendRaise(nil, level)
-	if level >= store.LevelSteady {
-		s, err := t.Service.Group.Status(ctx)
-		if err != nil {
-			return err
-		}
-		if s.Ahead > cluster.MostTimeError {
-			command = store.AppendRaiseAhead(nil, level)
-		}
+	if s.Ahead > cluster.MostTimeError {
+		command = store.AppendRaiseAhead(nil, level)
 	}
 	r, err := t.Propose(ctx, command)
 	if err == nil && r.Last < uint64(level) {
@@ -209,8 +210,7 @@ func (t *Target) StoredMatcher(m *message.Matcher, present string) string {
 func (t *Target) Noconfirm() bool { return t.Store.PublisherMode == realm.NoConfirm }
 
 // Prefetch returns how many unacknowledged messages a subscriber of the durable may hold. A dynamic
-// durable has what its template says now. The state keeps what the template said at first, so that
-// a new definition needs no command that the first release does not know.
+// durable has what its template says now. The state keeps what the template said at first.
 func (t *Target) Prefetch(d store.Durable) uint32 {
 	if d.Dynamic() {
 		defined := realm.Store{Templates: t.Store.Templates}
