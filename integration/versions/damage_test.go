@@ -65,9 +65,8 @@ func commandsOfLastRelease(t *testing.T, f *harness.Fleet) {
 	), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	// The realm has level 2. So the policy reaches only the queues of the file, and the import says that it is incomplete.
-	if r := try(t, *oldProgram, f, "amqp", "import", file, "--yes"); r.code != 3 || !strings.Contains(r.output, "created 1 queue; changed 1 queue") {
-		t.Fatalf("amqp import: %+v", r)
+	if said := run(t, *oldProgram, f, "amqp", "import", file, "--yes"); !strings.Contains(said, "created 1 policy, 1 queue; changed 1 queue") {
+		t.Fatalf("amqp import: %s", said)
 	}
 	if shown := run(t, *oldProgram, f, "durable", "show", "amqp.reset", "parked"); !strings.Contains(shown, "amqp-letters.reset") {
 		t.Errorf("the queue lacks its policy: %s", shown)

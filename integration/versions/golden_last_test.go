@@ -15,11 +15,14 @@ import (
 	"github.com/perdure/perdure/internal/fleet"
 )
 
+// upgraded is the way "stopped" with realm upgrade before the work. The facts stay the same at the newest level.
+const upgraded = "upgraded"
+
 // TestLastGolden opens the files of release 0.4.0, and continues their work. Their README describes each way.
 func TestLastGolden(t *testing.T) {
 	both(t)
 	lookAtGolden(t, "0.4.0", map[string]string{
-		"stopped": "data", "killed": "data", "backup": "backup", "series": "series",
+		"stopped": "data", "killed": "data", upgraded: "data", "backup": "backup", "series": "series",
 		"state": "state", "behind": "behind", "returned": "returned", "sites-series": "sites-series",
 	})
 }
@@ -29,11 +32,11 @@ func TestGoldenOfRelease(t *testing.T) {
 	both(t)
 	ways := map[string]map[string]string{
 		"0.5.0": {
-			"stopped": "data", "killed": "data", "backup": "backup", "state": "state",
+			"stopped": "data", "killed": "data", upgraded: "data", "backup": "backup", "state": "state",
 			"behind": "behind", "returned": "returned", "importing": "importing", "vacated": "vacated",
 		},
 		"0.6.0": {
-			"stopped": "data", "killed": "data", "backup": "backup", "state": "state",
+			"stopped": "data", "killed": "data", upgraded: "data", "backup": "backup", "state": "state",
 			"behind": "behind", "export": "export", "memory": "memory", "habits": "habits",
 		},
 	}
@@ -65,9 +68,13 @@ func lookAtGolden(t *testing.T, release string, ways map[string]string) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			environ := []string{"GOLDEN_PORTS=" + strings.Trim(fmt.Sprint(ports), "[]")}
+			if way == upgraded {
+				way, environ = "stopped", append(environ, "GOLDEN_UPGRADE=yes")
+			}
 			cmd := exec.CommandContext(within(t, 15*time.Minute), "python3", "-B", filepath.Join(folder, "look.py"), program, way)
 			cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // the script then kills its servers
-			cmd.Env = append(os.Environ(), "GOLDEN_PORTS="+strings.Trim(fmt.Sprint(ports), "[]"))
+			cmd.Env = append(os.Environ(), environ...)
 			var found, problems strings.Builder
 			cmd.Dir, cmd.Stdout, cmd.Stderr = t.TempDir(), &found, &problems
 			if err := cmd.Run(); err != nil {

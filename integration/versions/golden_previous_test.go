@@ -221,13 +221,15 @@ func startFour(f *harness.Fleet) {
 }
 
 // TestPreviousGoldenData opens the data directories of release 0.2.0, and the log of its live table.
-func TestPreviousGoldenData(t *testing.T) {
-	both(t)
+func TestPreviousGoldenData(t *testing.T) { atBothLevels(t, previousGoldenData) }
+
+func previousGoldenData(t *testing.T, upgrade bool) {
 	f, log := harness.New(t, 4), t.TempDir()
 	f.Tolerate("may have forgotten") // the part in memory
 	unpack(t, goldenPrevious+"data.tar.gz", filepath.Dir(f.Nodes[0].Data))
 	unpack(t, goldenPrevious+"table-log.tar.gz", log)
 	startFour(f)
+	rise(t, f, goldenAdmin, upgrade)
 	x := inspect(t, f, "data", goldenAdmin...)
 	x.contents()
 	x.table(log)

@@ -57,8 +57,9 @@ func hasGolden(t *testing.T, f *harness.Fleet) {
 
 // TestGoldenData opens the data directories of release 0.1.0, and continues an
 // import that was interrupted there.
-func TestGoldenData(t *testing.T) {
-	both(t)
+func TestGoldenData(t *testing.T) { atBothLevels(t, goldenData) }
+
+func goldenData(t *testing.T, upgrade bool) {
 	f := prepare(t, *newProgram)
 	data := filepath.Dir(f.Nodes[0].Data)
 	// The archive has sparse files, which tar restores as such.
@@ -68,6 +69,7 @@ func TestGoldenData(t *testing.T) {
 	for _, n := range f.Nodes {
 		n.Start()
 	}
+	rise(t, f, nil, upgrade)
 	hasGolden(t, f)
 	run(t, *newProgram, f, "cluster", "resume", "held")
 	f.Nodes[0].Ready()

@@ -22,6 +22,7 @@ type goldenWay struct {
 	servers     int                // two are a realm with sites and without users
 	core        string             // the only core server; "": all
 	restore     func(*goldenRealm) // fills empty servers; nil: they open the directories in the archive of this way
+	upgrade     bool               // run realm upgrade before the work
 	parts       string             // the arguments of look.py
 }
 
@@ -33,6 +34,7 @@ const (
 
 var goldenWays = []goldenWay{
 	{name: "stopped", facts: "data", servers: 3, parts: lookAtDirectories},
+	{name: "stopped", upgrade: true, facts: "data", servers: 3, parts: lookAtDirectories},
 	{name: "killed", facts: "data", servers: 3, parts: lookAtDirectories},
 	{name: "backup", facts: "backup", servers: 3, restore: restoreBackup,
 		parts: "keys work keys moving drained realm levels stores leases work leases moving subjects rest confined drain identical"},
@@ -54,6 +56,9 @@ func TestThirdGolden(t *testing.T) {
 		t.Run(way.name, func(t *testing.T) {
 			t.Parallel()
 			g := openGolden(t, way)
+			if way.name == "stopped" {
+				rise(t, g.f, g.environ, way.upgrade)
+			}
 			g.look(way.parts)
 			compareFacts(t, g.found, g.file("expected/"+way.facts+".jsonl.gz"))
 		})

@@ -4,7 +4,10 @@ package versions
 
 import (
 	"bufio"
+	"context"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -20,6 +23,51 @@ func wantLevel(t *testing.T, f *harness.Fleet, want store.Level) {
 	must(t, err)
 	if got := f.Cluster("main").Level; s.Level != uint32(want) || got != uint32(want) {
 		t.Fatalf("the realm has level %d and cluster main %d, want %d", s.Level, got, want)
+	}
+}
+
+// rise waits until old data has risen to the minimum level by itself. With upgrade, it then raises the data to the newest level.
+func rise(t *testing.T, f *harness.Fleet, environ []string, upgrade bool) {
+	t.Helper()
+	awaitLevel(t, f, environ, lastLevel)
+	if !upgrade {
+		return
+	}
+	r := tryWith(t, *newProgram, f, environ, "realm", "upgrade", "--yes")
+	if r.code != 0 && !strings.Contains(r.errors, "no default was changed") { // it stops after the level, if an old default is in use
+		t.Fatalf("realm upgrade: exit status %d\n%s", r.code, r.errors)
+	}
+	awaitLevel(t, f, environ, store.NewestLevel)
+}
+
+// awaitLevel waits until the realm and all clusters have a level.
+func awaitLevel(t *testing.T, f *harness.Fleet, environ []string, want store.Level) {
+	t.Helper()
+	harness.Await(t, 90*time.Second, fmt.Sprint("level ", want), func(context.Context) error {
+		var status struct {
+			Level    store.Level
+			Clusters []struct{ Level store.Level }
+		}
+		r := tryWith(t, *newProgram, f, environ, "status", "-o", "json")
+		if err := json.Unmarshal([]byte(r.output), &status); err != nil {
+			return fmt.Errorf("%w: %s", err, r.errors)
+		}
+		other := func(c struct{ Level store.Level }) bool { return c.Level != want }
+		if status.Level != want || slices.ContainsFunc(status.Clusters, other) {
+			return fmt.Errorf("the levels are %+v", status)
+		}
+		return nil
+	})
+}
+
+// atBothLevels runs a test of golden data at the level to which it rises by itself, and after realm upgrade.
+func atBothLevels(t *testing.T, test func(t *testing.T, upgrade bool)) {
+	both(t)
+	for name, upgrade := range map[string]bool{"risen": false, upgraded: true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			test(t, upgrade)
+		})
 	}
 }
 

@@ -50,7 +50,7 @@ func TestRollingUpgrade(t *testing.T) {
 	f.AwaitIdentical("quick")
 }
 
-// TestUpgradeAndWayBack upgrades all servers of the last release under load, and then returns all to that release.
+// TestUpgradeAndWayBack upgrades all servers of the last release under load, returns all to that release, and upgrades them again.
 func TestUpgradeAndWayBack(t *testing.T) {
 	both(t)
 	old := *oldProgram
@@ -60,7 +60,7 @@ func TestUpgradeAndWayBack(t *testing.T) {
 	h := harness.NewHistory(t)
 	load(f, h, "safe")
 	load(f, h, "quick")
-	for _, program := range []string{*newProgram, old} {
+	for _, program := range []string{*newProgram, old, *newProgram} {
 		for _, n := range f.Nodes {
 			replaceProgram(h, n, program)
 		}

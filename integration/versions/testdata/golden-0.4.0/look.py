@@ -349,7 +349,8 @@ def hosts():
     fact("their headers", all(wire.short(k) + wire.value(v) in waited[-1]["properties"] for k, v in EVERY_TYPE.items()), True)
     c.close()
 
-    fact("imported again", [v.get("changes") or [] for v in one("amqp", "import", here + "/definitions.json", "--dry-run")["vhosts"]], [[]])
+    plan = run("amqp", "import", here + "/definitions.json", "--dry-run")  # at level 4, its policy with a limit of bytes needs attention
+    fact("imported again", [v.get("changes") or [] for v in json.loads(plan.stdout)["vhosts"]], [[]])
     c = channel(OFFICE)
     fact(
         "policies",
@@ -436,8 +437,21 @@ def unpacked(name):
     return name
 
 
+def risen():
+    """Old data rises to level 4 by itself. With GOLDEN_UPGRADE, the operator raises it to level 5."""
+
+    def has(level):
+        status = one("status")
+        return all(x.get("level", 0) == level for x in [status] + status["clusters"])
+
+    until("all have level 4", lambda: has(4))
+    if os.environ.get("GOLDEN_UPGRADE"):
+        run("realm", "upgrade", "--yes")  # it raises the level, and may then stop at a default that is in use
+        until("all have level 5", lambda: has(5))
+
+
 def stopped():
-    begin(unpacked(way), (1, 2, 3), (1, 2, 3), login=True), start(1, 2, 3), ready(1, 2, 3)
+    begin(unpacked(way), (1, 2, 3), (1, 2, 3), login=True), start(1, 2, 3), ready(1, 2, 3), risen()
     work(secret, verified, imports), permissions(), series("series", own=True)
 
 

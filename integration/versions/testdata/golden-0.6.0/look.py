@@ -58,6 +58,7 @@ from talk import (
     publish,
     ready,
     receive,
+    run,
     settle,
     show,
     start,
@@ -353,8 +354,21 @@ def three(directory):
     begin(directory, (1, 2, 3), (1, 2, 3), login=True), start(1, 2, 3), ready(1, 2, 3, seconds=180)
 
 
+def risen():
+    """Old data rises to level 4 by itself. With GOLDEN_UPGRADE, the operator raises it to level 5."""
+
+    def has(level):
+        status = one("status")
+        return all(x.get("level", 0) == level for x in [status] + status["clusters"])
+
+    until("all have level 4", lambda: has(4))
+    if os.environ.get("GOLDEN_UPGRADE"):
+        run("realm", "upgrade", "--yes")  # it raises the level, and may then stop at a default that is in use
+        until("all have level 5", lambda: has(5))
+
+
 def stopped():
-    three(unpacked(way)), identical(), verified(), work(), identical()
+    three(unpacked(way)), risen(), identical(), verified(), work(), identical()
 
 
 def backup():
