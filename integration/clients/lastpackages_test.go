@@ -26,6 +26,15 @@ var differences = map[string]string{
 	"scenarios.py/test_publish_once":                                expiresFirst,
 	"faults.py/test_delay_beyond_the_inherited_life_gets_a_warning": expectsWarning,
 	"virtual.js/a delay beyond the inherited life gets a warning":   expectsWarning,
+
+	"faults.py/test_earlier_server_creates_no_durable_without_its_rules":           playsOldServer,
+	"faults.py/test_earlier_server_gets_the_names_that_keep_their_slashes":         playsOldServer,
+	"faults.py/test_publishes_go_alone_to_an_earlier_server":                       playsOldServer,
+	"faults.py/test_unknown_path_is_not_a_missing_key":                             playsOldServer,
+	"virtual.js/an earlier server creates no durable without its rules":            playsOldServer,
+	"virtual.js/an earlier server gets the names that keep their slashes":          playsOldServer,
+	"virtual.js/an unknown path is not a missing key":                              playsOldServer,
+	"virtual.js/publishes go alone for a minute to a server that cannot join them": playsOldServer,
 }
 
 const (
@@ -33,6 +42,7 @@ const (
 	findsLeftovers = "it gets the messages of a durable that an earlier test could not delete"
 	expiresFirst   = "it publishes a message that expires before it is due, and so could never be delivered"
 	expectsWarning = "it expects a warning of such a message, which the server now refuses"
+	playsOldServer = "its fake server answers as release 0.3.0 did"
 )
 
 // reports says how to read the output of each language's tests.
