@@ -21,8 +21,7 @@ const (
 
 // Call is one call of a client. A nil Call counts nothing.
 type Call struct {
-	conn  *Conn
-	begun time.Time
+	conn *Conn
 
 	// Guarded by conn.mu.
 	in, out flow
@@ -292,20 +291,15 @@ func (c *Call) RoomFor(ctx context.Context, consumer *Consumer) error {
 
 // unfinished returns since when the server has had a part of a request, and waits for the rest.
 func (c *Call) unfinished() (since time.Time, ok bool) {
-	switch {
-	case !c.opened:
-		return c.begun, true
-	case c.in.held > 0 && c.awaited:
-		return c.in.since, true
-	}
-	return since, false
+	partly := c.awaited && c.in.held > 0
+	return c.in.since, partly || !c.opened
 }
 
 // oldest returns since when the server has held anything for the call, or zero. That only ever
 // becomes later.
 func (c *Call) oldest() (since time.Time) {
 	if !c.opened {
-		return c.begun
+		return c.in.since
 	}
 	for _, f := range [...]*flow{&c.in, &c.out} {
 		if f.held > 0 && (since.IsZero() || f.since.Before(since)) {

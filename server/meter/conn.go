@@ -108,7 +108,7 @@ func (c *Conn) begin(stream uint32) {
 		pause(c.meter.calls.take(now, moreCalls, moreRate), nil, c.closed)
 	}
 	c.room()
-	c.newest = &Call{conn: c, begun: now}
+	c.newest = &Call{conn: c, in: flow{since: now}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if !c.gone {
@@ -262,7 +262,9 @@ func (c *Conn) handled() (bytes int) {
 	return bytes
 }
 
-// readsAgain ends a pause. That pause does not count against a client which has made headway before it.
+// readsAgain ends a pause. That pause does not count against a client which has made headway before it. Any other client
+// has only a moment, in which the server reads what waits in the network's buffers. With more time, thousands of half requests would
+// each keep their memory for as long.
 func (c *Conn) readsAgain() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -270,9 +272,16 @@ func (c *Conn) readsAgain() {
 		return
 	}
 	c.paused = time.Time{}
+	now := time.Now()
+	atLeast := now.Add(sweepEvery/2 - patience)
 	for _, call := range c.open {
-		if call.awaited && call.in.held >= headway {
-			call.in.since = time.Now()
+		since, ok := call.unfinished()
+		switch {
+		case !ok:
+		case call.in.held >= headway:
+			call.in.since = now
+		case since.Before(atLeast):
+			call.in.since = atLeast
 		}
 	}
 }

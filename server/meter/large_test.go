@@ -106,6 +106,11 @@ func TestATurnEndsWithItsMessage(t *testing.T) {
 
 // Each message takes three seconds, as on a slow network. All arrive, and not too many at once.
 func TestSlowLargeMessagesArrive(t *testing.T) {
+	t.Run("on a stream", func(t *testing.T) { sendSlowly(t, (*Call).opens) })
+	t.Run("as the only request", func(t *testing.T) { sendSlowly(t, func(*Call) {}) })
+}
+
+func sendSlowly(t *testing.T, prepare func(*Call)) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit, parts, clients = Limit / 2, 15, 40
 		m := New(limit, slog.New(slog.DiscardHandler))
@@ -114,7 +119,9 @@ func TestSlowLargeMessagesArrive(t *testing.T) {
 		for range clients {
 			c, _ := newConn(t, m)
 			go func() {
-				call := c.handle(1)
+				c.receives(frame{kind: frameHeaders, stream: 1})
+				call := c.newest
+				prepare(call)
 				call.Await()
 				c.data(1, share+1)
 				for i := range parts {
@@ -135,6 +142,30 @@ func TestSlowLargeMessagesArrive(t *testing.T) {
 			if <-done {
 				t.Error("a client was disconnected")
 			}
+		}
+	})
+}
+
+// The meter may look for stalled clients just when a pause ends, before the server has read what the client sent meanwhile.
+func TestClientIsNotStalledWhenItsPauseEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := New(limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		c, _ := newConn(t, m)
+		c.handle(1).Await()
+		c.data(1, share+1)
+		busy, _ := newConn(t, m)
+		call := busy.handle(1)
+		busy.data(1, limit)
+		call.Received(limit - messagePrefix)
+		time.AfterFunc(time.Minute, call.Await)
+		c.data(1, 1) // waits for that
+		if _, _, ok := c.stalled(time.Now().Add(-patience)); ok {
+			t.Error("the server's pause counts against the client")
+		}
+		time.Sleep(sweepEvery)
+		if _, _, ok := c.stalled(time.Now().Add(-patience)); !ok {
+			t.Error("the client sends no more, and does not count as stalled")
 		}
 	})
 }
