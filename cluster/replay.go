@@ -3,6 +3,8 @@ package cluster
 import (
 	"context"
 	"fmt"
+
+	"go.etcd.io/raft/v3"
 )
 
 // Replay gives a machine the state at the last entry of a stopped log, whether that was committed or not.
@@ -38,4 +40,26 @@ func replay(ctx context.Context, log Log, machine applier) (err error) {
 		}
 	}
 	return context.Cause(ctx)
+}
+
+// TermAlone returns the term for the state that a replica saves alone: the one after its last entry with data.
+// A recovery takes the state with the highest term. The replica's own term also rises with each vote, and with
+// each attempt to save, so it could rank a short log above one that has more confirmed messages.
+func TermAlone(log raft.Storage) (uint64, error) {
+	first, err := log.FirstIndex()
+	if err != nil {
+		return 0, err
+	}
+	index, err := log.LastIndex()
+	if err != nil {
+		return 0, err
+	}
+	for ; index >= first; index-- {
+		entries, err := log.Entries(index, index+1, 0)
+		if err != nil || len(entries[0].GetData()) > 0 { // a damaged entry has its term all the same
+			break
+		}
+	}
+	term, err := log.Term(index)
+	return term + 1, err
 }

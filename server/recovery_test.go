@@ -570,13 +570,23 @@ func TestWayBackOfOneClusterKnowsTheTail(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		leader := w.leader("e")
 		p := leader.mustPublisher("b")
-		w.twoSites.stop(slices.DeleteFunc([]string{"e2", "e3", "e4"}, func(name string) bool { return name == leader.process.Name })...)
+		time.Sleep(100 * time.Millisecond)
+		term, applied := p.opened.GetTerm(), w.leaderApplied()
+		followers := slices.DeleteFunc([]string{"e2", "e3", "e4"}, func(name string) bool { return name == leader.process.Name })
+		w.twoSites.stop(followers...)
 		p.send(1, 1, bodies("tail"))
 		time.Sleep(100 * time.Millisecond)
 		w.twoSites.stop(leader.process.Name)
 		must(w.nodes["w1"].promoteMain(false))
 		w.start("e2", "e3", "e4")
 		lost, _ := w.lists(ofMain, "b:[d]")
+		// The most advanced state counts. So a server adds nothing to its log but the first entry of its term.
+		for _, name := range followers {
+			aside, _ := w.nodes[name].transfer.States.SiteStates()
+			if m := aside[0].Manifest; m.Term != term+1 || m.Applied != applied+1 {
+				t.Errorf("%s has saved entry %d of term %d, and its log ended with entry %d of term %d", name, m.Applied, m.Term, applied, term)
+			}
+		}
 		w.recovers(lost)
 		w.has("b", "safe tail")
 	})

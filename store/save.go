@@ -35,12 +35,13 @@ func (m *Machine) Breathe(f func(written, total uint64) error) { m.breathe = f }
 const breathEvery = 256
 
 // Save writes the state of these stores; without names, of all stores. It takes
-// cluster, epoch and definition from about, and returns the manifest that it wrote. The
+// cluster, epoch, definition and any term from about, and returns the manifest that it wrote. The
 // machine must not change meanwhile.
 func (m *Machine) Save(out io.Writer, about statefile.Manifest, bodies Bodies, stores ...string) (*statefile.Manifest, statefile.Totals, error) {
 	var totals statefile.Totals
 	var err error
-	about.Revision, about.Term, about.Applied, about.Time, about.Extended = m.revision, m.term, m.applied, m.time, m.extended
+	about.Revision, about.Applied, about.Time, about.Extended = m.revision, m.applied, m.time, m.extended
+	about.Term = cmp.Or(about.Term, m.term)
 	about.Level = uint32(m.level)
 	if about.Summary, err = m.Summary(stores...); err != nil {
 		return nil, totals, err

@@ -105,6 +105,8 @@ type Target struct {
 	Loadable func(m *store.Machine, names []string, file *statefile.Manifest) error
 	// Ending, if not nil, is the place of a cluster whose epoch ends. A saved state then has the lineages at any level.
 	Ending *store.Place
+	// Term, if not 0, replaces that of the state in the manifest.
+	Term uint64
 	// Admit returns why the cluster has no room for the next part of a load, or nil.
 	Admit func() *fault.Fault
 	// Hung, if not nil, returns a refusal once the disk hangs and another server can take the call. It ends a save.

@@ -236,7 +236,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 		},
 		Name: c.Name, Members: []cluster.Member{{Replica: h.Replica, Server: rp.Process.ServerID()}},
 		OnVoters: func() {}, OnFail: func(error) {},
-	}, log, machine, svc)
+	}, log, machine, passive{})
 	if err != nil {
 		return err
 	}
@@ -251,6 +251,15 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 	alone.Group, alone.Machine, alone.Log, alone.Progress = g, svc, log, new(hosted.Progress)
 	return f(&alone)
 }
+
+// passive is the [cluster.Leading] of a replica that runs alone. It proposes nothing, so the saved state depends only on the old log.
+type passive struct{}
+
+func (passive) Lead(uint64, cluster.Now)                              {}
+func (passive) Unlead()                                               {}
+func (passive) Commands(dst [][]byte, _ bool, _ cluster.Now) [][]byte { return dst }
+func (passive) Deadline() int64                                       { return 0 }
+func (passive) Settled(bool, cluster.Now)                             {}
 
 // SaveBehind sets the messages aside that a log has behind an entry without a whole copy, or that its engine has lost track of.
 // It leaves out the entries up to kept. Call it before the log gets another entry, or is deleted.
@@ -414,8 +423,14 @@ func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.Clu
 		old := *h
 		old.Copy, old.Replica = copyID, log.Copy().ReplicaID
 		file := rp.States.Unused(rp.fileOfMissing(c, h.Name, copyID, log), old.Replica)
+		term, err := cluster.TermAlone(log)
+		if err != nil {
+			return err
+		}
 		if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
-			_, err := rp.States.SaveLast(ctx, rp.Transfer.StateTarget(c, h), file)
+			t := rp.Transfer.StateTarget(c, h)
+			t.Term = term
+			_, err := rp.States.SaveLast(ctx, t, file)
 			return err
 		}); err != nil {
 			return fmt.Errorf("its state is not set aside: %w", err)

@@ -67,6 +67,17 @@ type savedStore struct {
 	statefile.StoreSummary
 }
 
+// follows reports whether s is more advanced than another state of the same store and epoch. The last id comes before the
+// index, because that also counts the entries which a replica has added while it ran alone to save its state.
+func (s savedStore) follows(o savedStore) bool {
+	return cmp.Or(
+		cmp.Compare(s.Manifest.Term, o.Manifest.Term),
+		cmp.Compare(s.Manifest.Revision, o.Manifest.Revision), // the store may have been created again
+		cmp.Compare(s.LastID, o.LastID),
+		cmp.Compare(s.Manifest.Applied, o.Manifest.Applied),
+	) > 0
+}
+
 // chooseSources returns the states that must be read, the oldest first. present has the forks of each store that is asked
 // for, and none for a store that the realm lacks.
 func chooseSources(saved []savedState, present map[string][]store.Fork) (plan []*lostSource) {
@@ -101,12 +112,12 @@ func mostAdvanced(saved []savedState) map[string][]savedStore {
 	for i := range saved {
 		m := saved[i].Manifest
 		for _, st := range m.Stores {
-			found := all[st.Name]
+			found, this := all[st.Name], savedStore{&saved[i], st}
 			switch at := slices.IndexFunc(found, func(o savedStore) bool { return o.Epoch == st.Epoch && o.Manifest.Cluster == m.Cluster }); {
 			case at < 0:
-				all[st.Name] = append(found, savedStore{&saved[i], st})
-			case cmp.Or(cmp.Compare(m.Term, found[at].Manifest.Term), cmp.Compare(m.Applied, found[at].Manifest.Applied)) > 0:
-				found[at] = savedStore{&saved[i], st}
+				all[st.Name] = append(found, this)
+			case this.follows(found[at]):
+				found[at] = this
 			}
 		}
 	}
