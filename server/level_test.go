@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/internal/passwords"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/internal/base/submit"
@@ -153,7 +154,9 @@ func TestOldDataRisesWhenNoOldServerIsUp(t *testing.T) {
 		_, changed := upgraded.admin.ApplyRealm(upgraded.ctx(), &perdurepb.ApplyRealmRequest{Document: []byte(testRealm + "# changed\n")})
 		_, streamed := old.finder.StreamTarget("flights", 0)
 		_, called := old.finder.ClusterTarget("main")
-		for _, err := range []error{changed, streamed, called} {
+		_, stored := upgraded.admin.PutUser(upgraded.ctx(), &perdurepb.PutUserRequest{Name: "ann", Hash: passwords.Hash([]byte("battery staple")), Create: true})
+		unready := errors.New(strings.Join(upgraded.report.Unready(), "; "))
+		for _, err := range []error{changed, streamed, called, stored, unready, upgraded.host.Forming()} {
 			if !strings.Contains(fmt.Sprint(err), "serves no clients until the realm has risen from level 3 to 4") {
 				t.Errorf("below the level: %v", err)
 			}
@@ -164,6 +167,24 @@ func TestOldDataRisesWhenNoOldServerIsUp(t *testing.T) {
 		n := served(t, []*node{open(t, old.config)})
 		n.mustPublisher("flights").stored(1, 1, bodies("a"))
 		n.wantLevels(4, 4)
+	})
+}
+
+// An older gateway could not read what this one writes.
+func TestVirtualHostsOpenAfterTheRise(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		n := ofRelease(t, 3, 1, 0)[0]
+		n.define(testRealm + "amqp: {vhosts: [{name: shop, cluster: main}]}\n")
+		if list, _ := n.host.VirtualHosts(); len(list) > 0 {
+			t.Errorf("below the level, the gateway gets %v", list)
+		}
+		n.stop()
+		n = open(t, n.config)
+		n.until("it is ready", n.Ready)
+		if list, _ := n.host.VirtualHosts(); len(list) != 1 {
+			t.Errorf("after the rise, the gateway gets %v", list)
+		}
 	})
 }
 
