@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/durable"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // Kinds of pages: the first byte of a key.
@@ -33,8 +34,8 @@ const (
 	pageExpiry      = 17
 	pageTimed       = 18
 	pagePublishKeys = 19
-	pageBranches    = 20
-	pageInlets      = 21
+	pageBranches    = statefile.PageBranches
+	pageInlets      = statefile.PageInlets
 	pageOrigins     = 22
 	pageArrivals    = 23
 	pageDelayed     = 24 // of LevelSteady
@@ -49,14 +50,14 @@ const (
 
 	// Kinds of extensions of durables; see durableExtensions.
 	pagesOfDurables = 32
-	pageRecord      = 32
+	pageRecord      = statefile.PageRecord
 	pageTable       = 40
 	pageHeld        = 33
 	pageLocal       = 45
 	pageOwners      = 46
 	pageHolders     = 47
 	pageLeases      = 48
-	pageOutlet      = 49
+	pageOutlet      = statefile.PageOutlet
 	pageCrossed     = 50
 	pageRanks       = 51 // of LevelQueues, as the next four
 	pageRanked      = 52

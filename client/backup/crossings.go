@@ -1,8 +1,6 @@
 package backup
 
 import (
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -13,31 +11,17 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// The kinds of the pages in which package store saves how far links have come. TestCrossingsAgreeWithTheStore
-// compares this file with that package.
-const (
-	pageBranches = 20 // of a source: each branch, with the last id before it
-	pageInlets   = 21 // of a destination: for each source, the last id of each branch
-	pageOutlet   = 49 // of an outlet: the last confirmed id
-)
-
-// position is an id of a source, with a branch of its history.
-type position struct {
-	branch uint64
-	id     message.ID
-}
-
 // crossings has what one state file says about links.
 type crossings struct {
-	stores    []string              // by position
-	durables  []realm.Pair          // by position; zero except for outlets
-	branches  map[string][]position // by source, the oldest first
+	stores    []string                        // by position
+	durables  []realm.Pair                    // by position; zero except for outlets
+	branches  map[string][]statefile.Position // by source, the oldest first
 	confirmed map[realm.Pair]message.ID
-	arrived   map[realm.Pair][]position // the newest last
+	arrived   map[realm.Pair][]statefile.Position // the newest last
 }
 
 func newCrossings() *crossings {
-	return &crossings{branches: map[string][]position{}, confirmed: map[realm.Pair]message.ID{}, arrived: map[realm.Pair][]position{}}
+	return &crossings{branches: map[string][]statefile.Position{}, confirmed: map[realm.Pair]message.ID{}, arrived: map[realm.Pair][]statefile.Position{}}
 }
 
 // add takes the next record of the file. Package statefile has checked that its owner exists.
@@ -58,76 +42,28 @@ func (c *crossings) add(r statefile.Record) error {
 }
 
 func (c *crossings) addPage(p *statefile.Page) error {
-	in := &pageReader{rest: p.Value}
-	switch {
-	case p.Durable && p.Kind == pageOutlet:
-		c.confirmed[c.durables[p.Owner]] = message.ID(in.number())
-	case !p.Durable && p.Kind == pageBranches:
-		in.number() // whether the last branch continues: it never does in a file
-		c.branches[c.stores[p.Owner]] = in.positions()
-	case !p.Durable && p.Kind == pageInlets:
-		for range in.count() {
-			from := in.text()
-			in.number() // the time of the last batch
-			c.arrived[realm.Pair{From: from, To: c.stores[p.Owner]}] = in.positions()
+	content, err := p.Content()
+	switch content := content.(type) {
+	case statefile.Outlet:
+		c.confirmed[c.durables[p.Owner]] = content.Confirmed
+	case statefile.Branches:
+		c.branches[c.stores[p.Owner]] = content
+	case statefile.Inlets:
+		for from, positions := range content {
+			c.arrived[realm.Pair{From: from, To: c.stores[p.Owner]}] = positions
 		}
 	}
-	if in.err != nil {
-		return &statefile.Error{Code: statefile.Altered, Reason: in.err.Error()}
-	}
-	return nil
-}
-
-// pageReader decodes a page. After an error, it returns zeros.
-type pageReader struct {
-	rest []byte
-	err  error
-}
-
-func (r *pageReader) fail() { r.rest, r.err = nil, errors.New("a page of a link is cut off") }
-
-func (r *pageReader) number() uint64 {
-	v, n := binary.Uvarint(r.rest)
-	if n <= 0 {
-		r.fail()
-		return 0
-	}
-	r.rest = r.rest[n:]
-	return v
-}
-
-// count reads the length of a list, whose elements take at least a byte.
-func (r *pageReader) count() int {
-	n := r.number()
-	if n > uint64(len(r.rest)) {
-		r.fail()
-		return 0
-	}
-	return int(n)
-}
-
-func (r *pageReader) text() string {
-	n := r.count()
-	text := string(r.rest[:n])
-	r.rest = r.rest[n:]
-	return text
-}
-
-func (r *pageReader) positions() (list []position) {
-	for range r.count() {
-		list = append(list, position{r.number(), message.ID(r.number())})
-	}
-	return list
+	return err
 }
 
 // reached returns the id after which a link continues when both files are loaded, as store.Outlet.Reached does.
 // The history of the source ends with last.
-func reached(branches []position, last message.ID, arrived []position) message.ID {
+func reached(branches []statefile.Position, last message.ID, arrived []statefile.Position) message.ID {
 	for _, b := range slices.Backward(branches) {
-		if at := slices.IndexFunc(arrived, func(p position) bool { return p.branch == b.branch }); at >= 0 {
-			return min(arrived[at].id, last)
+		if at := slices.IndexFunc(arrived, func(p statefile.Position) bool { return p.Branch == b.Branch }); at >= 0 {
+			return min(arrived[at].ID, last)
 		}
-		last = b.id
+		last = b.ID
 	}
 	return 0
 }

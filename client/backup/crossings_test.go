@@ -55,10 +55,10 @@ func TestCrossingsAgreeWithTheStore(t *testing.T) {
 	if _, _, err := statefile.Verify(&file, c.add); err != nil {
 		t.Fatal(err)
 	}
-	if want := []position{{have[0].Branch, 0}, {outlet.PositionOf(source.LastID()).Branch, 5}}; !slices.Equal(c.branches["shop"], want) {
+	if want := []statefile.Position{{Branch: have[0].Branch, ID: 0}, {Branch: outlet.PositionOf(source.LastID()).Branch, ID: 5}}; !slices.Equal(c.branches["shop"], want) {
 		t.Errorf("the branches are %v, want %v", c.branches, want)
 	}
-	if want := []position{{have[0].Branch, 7}, {99, 3}}; !slices.Equal(c.arrived[pair], want) {
+	if want := []statefile.Position{{Branch: have[0].Branch, ID: 7}, {Branch: 99, ID: 3}}; !slices.Equal(c.arrived[pair], want) {
 		t.Errorf("the positions are %v, want %v", c.arrived, want)
 	}
 	want, _ := outlet.Reached(have)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/store/statefile"
 )
 
 // withLinks returns a definition with a cluster for each store, which has its name and keeps all messages.
@@ -52,18 +53,18 @@ func TestOrder(t *testing.T) {
 
 func TestReached(t *testing.T) {
 	t.Parallel()
-	branches := []position{{1, 0}, {2, 80}} // the source ends with 100
+	branches := []statefile.Position{{Branch: 1, ID: 0}, {Branch: 2, ID: 80}} // the source ends with 100
 	for _, tc := range []struct {
-		arrived []position
+		arrived []statefile.Position
 		through message.ID
 	}{
 		{nil, 0},
-		{[]position{{1, 70}}, 70},
-		{[]position{{1, 90}}, 80},
-		{[]position{{1, 90}, {2, 100}}, 100},
-		{[]position{{2, 101}}, 100},
-		{[]position{{2, 95}, {3, 99}}, 95},
-		{[]position{{3, 5}}, 0},
+		{[]statefile.Position{{Branch: 1, ID: 70}}, 70},
+		{[]statefile.Position{{Branch: 1, ID: 90}}, 80},
+		{[]statefile.Position{{Branch: 1, ID: 90}, {Branch: 2, ID: 100}}, 100},
+		{[]statefile.Position{{Branch: 2, ID: 101}}, 100},
+		{[]statefile.Position{{Branch: 2, ID: 95}, {Branch: 3, ID: 99}}, 95},
+		{[]statefile.Position{{Branch: 3, ID: 5}}, 0},
 	} {
 		if through := reached(branches, 100, tc.arrived); through != tc.through {
 			t.Errorf("%+v: got %v", tc, through)

@@ -6,7 +6,7 @@ import (
 )
 
 // Page is a page of a store or a durable that its other records do not describe. Package store
-// knows the content. Pages ascend: those of stores come before those of durables, then by
+// knows the content, and [Page.Content] that of a few. Pages ascend: those of stores come before those of durables, then by
 // owner, kind and number.
 type Page struct {
 	Durable bool   // it belongs to a durable; else to a store

@@ -3,7 +3,6 @@ package messagecmd
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"iter"
@@ -174,9 +173,6 @@ func (r *refill) run(ctx context.Context) error {
 
 const olderBackup = "give a backup from before the loss, as SERIES/NAME with a name from perdure backup ls"
 
-// Package store saves the counters of a durable in a page of the kind pageRecord. Its number at purgedAt counts the purged messages.
-const pageRecord, purgedAt = 32, 7
-
 // comparePurges sets r.purged. It refuses a copy, unless the durable was purged or deleted since. A later copy has
 // none of the lost messages, and would only repeat those that were acknowledged since.
 func (r *refill) comparePurges() error {
@@ -198,15 +194,11 @@ func (r *refill) comparePurges() error {
 			}
 			durables++
 		case *statefile.Page:
-			if x.Durable && x.Kind == pageRecord && int(x.Owner) == own {
-				numbers := bytes.NewReader(x.Value)
-				for range purgedAt + 1 {
-					purged, err = binary.ReadUvarint(numbers)
-				}
-				if err != nil {
-					return &statefile.Error{Code: statefile.Altered, Reason: "the counters of a durable: " + err.Error()}
-				}
+			content, err := x.Content()
+			if counters, ok := content.(statefile.Counters); ok && int(x.Owner) == own {
+				purged = counters.Purged
 			}
+			return err
 		}
 		return nil
 	}); err != nil || own < 0 || r.durable.Matched < matched {
