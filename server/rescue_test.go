@@ -3,10 +3,14 @@
 package server
 
 import (
+	"errors"
+	"os"
 	"slices"
+	"strings"
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
@@ -67,4 +71,41 @@ func testEpochWithoutStoresBegins(t *testing.T) {
 	if old := n.transfer.States.Old()["main"]; !slices.ContainsFunc(old, func(f states.OldState) bool { return f.SetAside && f.Messages == 1 }) {
 		t.Errorf("the epoch has begun before its state was set aside: %+v", old)
 	}
+}
+
+// A service is absent while its cluster is formed again, and returns with a confirmed message that the cluster lacks.
+// The status says so even while the server cannot write the file, and never advises a load that would replace newer messages.
+func TestStatusAdvisesToRecoverFromAnAbsentService(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := ofRelease(t, cluster.NewestLevel, 1, 3)
+		core, behind, wiped, absent := nodes[0], nodes[1], nodes[2], nodes[3]
+		core.apply(replace(t, testRealm, "{name: main-1, server: s1}", "{name: a, server: s2}\n      - {name: b, server: s3}\n      - {name: c, server: s4}"))
+		behind.stop()
+		served(t, nodes[2:]).mustPublisher("flights").stored(1, 1, bodies("lost"))
+		wiped.stop()
+		absent.stop()
+		dir := absent.config.stateDir()
+		if err := errors.Join(os.RemoveAll(wiped.config.Data), os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		there := []*node{open(t, behind.config), open(t, wiped.config)}
+		core.until("the cluster is formed again", func() bool {
+			_, err := core.admin.ForceQuorum(core.ctx(), &perdurepb.ForceQuorumRequest{Cluster: "main", Missing: []string{"c"}, Confirm: true})
+			return err == nil
+		})
+		served(t, there).mustPublisher("flights").stored(1, 1, bodies("newer"))
+
+		absent = open(t, absent.config)
+		absent.warns("cannot set the copy aside")
+		if err := os.Remove(dir); err != nil {
+			t.Fatal(err)
+		}
+		status := absent.warns("perdure cluster recover main stores those that the cluster lacks")
+		for _, wrong := range []string{"cluster load", "promotion has lost", "cannot set the copy aside"} {
+			if strings.Contains(status, wrong) {
+				t.Errorf("the status says %q: %s", wrong, status)
+			}
+		}
+	})
 }

@@ -75,6 +75,9 @@ func (n *node) keptAside() (stores []string, messages uint64) {
 			n.t.Errorf("no warning says %q: %q", way, warnings)
 		}
 	}
+	if strings.Contains(strings.Join(warnings, "\n"), "--replace") {
+		n.t.Errorf("a warning advises to replace newer messages: %q", warnings)
+	}
 	slices.Sort(stores)
 	return stores, messages
 }

@@ -3,9 +3,7 @@ package states
 import (
 	"bufio"
 	"cmp"
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 
 	"github.com/perdure/perdure/durable"
@@ -17,16 +15,6 @@ import (
 
 // Nobody can apply the entries behind one that has no whole copy: their ids and their outcomes depend on it.
 // But their messages are whole. They go into a file that is set aside, where they have numbers from 1 in place of ids.
-
-// FileOfBehind returns the name for the messages behind a damaged entry of a replica.
-func FileOfBehind(cluster, service string, replica, entry uint64) string {
-	return fileAside(cluster, service, fmt.Sprintf(".behind-%d-%d", replica, entry))
-}
-
-var behindFile = regexp.MustCompile(`\.behind-[0-9]+-[0-9]+\.state\.set-aside$`)
-
-// IsOfBehind reports whether a file has a name of FileOfBehind.
-func IsOfBehind(file string) bool { return behindFile.MatchString(file) }
 
 // behind is a batch in such an entry.
 type behind struct {

@@ -21,10 +21,7 @@ import (
 // [os.Root].
 
 const (
-	stateSuffix  = ".state"
-	loadedSuffix = ".loaded"
-	// setAsideSuffix marks a state that has messages which a cluster may have lost.
-	setAsideSuffix = ".set-aside"
+	stateSuffix = ".state"
 	// longestName is the longest name that a client may give. Names that the server
 	// chooses are shorter, to leave room for the suffixes .backup and .loaded.
 	longestName    = 64

@@ -123,7 +123,7 @@ func (s *States) keepPassedOver(c *catalog.ClusterView, service string) error {
 	if !own {
 		return nil
 	}
-	aside := s.Unused(FileSetAside(c.Name, service, c.Epoch), uint64(time.Now().UnixMicro()))
+	aside := s.Unused(Name{Kind: Absent, Number: uint64(c.Epoch)}.File(c.Name, service), uint64(time.Now().UnixMicro()))
 	err := os.Rename(path, filepath.Join(s.options.Dir, aside))
 	if err != nil {
 		return s.dir.failed("set "+filepath.Base(path)+" aside", err)

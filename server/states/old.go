@@ -3,8 +3,6 @@ package states
 import (
 	"errors"
 	"os"
-	"regexp"
-	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/wholefile"
@@ -17,18 +15,16 @@ import (
 
 // OldState is such a file.
 type OldState struct {
+	Name
 	File     string
 	Bytes    uint64
 	Messages uint64
-	SetAside bool // it may have messages that the cluster lost
 }
-
-// loadedEpoch matches the names of FileOfEpoch after the state was loaded.
-var loadedEpoch = regexp.MustCompile(`\.epoch-[0-9]+\.[0-9]+\.state\.loaded(\.[0-9]+)?$`)
 
 // isOld reports whether a file of that name is an old state.
 func isOld(name string) bool {
-	return checkName(name) == nil && (strings.HasSuffix(name, setAsideSuffix) || loadedEpoch.MatchString(name))
+	n := ParseName(name)
+	return checkName(name) == nil && (n.SetAside || n.Loaded)
 }
 
 // Old returns the old states in the state directory, by the name of their cluster.
@@ -50,7 +46,7 @@ func (s *States) Old() map[string][]OldState {
 		if old == nil {
 			old = map[string][]OldState{}
 		}
-		o := OldState{File: f.name, Bytes: uint64(f.mark.size), SetAside: strings.HasSuffix(f.name, setAsideSuffix)}
+		o := OldState{Name: ParseName(f.name), File: f.name, Bytes: uint64(f.mark.size)}
 		for _, st := range f.manifest.Stores {
 			o.Messages += st.Messages
 		}

@@ -20,7 +20,7 @@ func newStates(dir string) *States {
 func TestNamesOfEpochFiles(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"main", "ä", strings.Repeat("long", 16)} {
-		saved, aside := FileOfEpoch(name, name+"-1", 65535), FileSetAside(name, name+"-1", 65535)
+		saved, aside := BeginningOf(65535).File(name, name+"-1"), Name{Kind: Absent, Number: 65535}.File(name, name+"-1")
 		if checkName(saved) != nil || checkName(saved+loadedSuffix) != nil || checkName(aside) != nil {
 			t.Errorf("clients cannot name %s and %s", saved, aside)
 		}
@@ -35,7 +35,8 @@ func TestNoStateReplacesOneThatIsSetAside(t *testing.T) {
 	t.Parallel()
 	s := newStates(t.TempDir())
 	for _, name := range []string{"main", strings.Repeat("long", 16)} {
-		for _, first := range []string{FileSetAside(name, name, 7), FileOfLosslessEpoch(name, name, 7), FileOfAstray(name, name, 7)} {
+		for _, want := range []Name{{Kind: Absent, Number: 7}, {Kind: Absent, Number: 7, Recovered: true}, {Kind: Astray, Number: 7}} {
+			first := want.File(name, name)
 			if got := s.Unused(first, math.MaxUint64); got != first {
 				t.Errorf("the first state is %s, want %s", got, first)
 			}
@@ -46,7 +47,7 @@ func TestNoStateReplacesOneThatIsSetAside(t *testing.T) {
 			if second == first || checkName(second) != nil || !isOld(second) {
 				t.Errorf("%s follows %s", second, first)
 			}
-			if IsOfMissing(second) != IsOfMissing(first) || IsLossless(second) != IsLossless(first) {
+			if got := ParseName(second); got.Kind != want.Kind || got.Recovered != want.Recovered {
 				t.Errorf("%s is of another kind than %s", second, first)
 			}
 		}

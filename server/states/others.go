@@ -72,7 +72,7 @@ func (s *States) markOlder(m loadedState) {
 	}
 	list, _ := s.filesWith(m.Cluster, want)
 	for _, f := range list {
-		if f.age().compare(loaded) > 0 || IsOfSite(f.name) {
+		if f.age().compare(loaded) > 0 || ParseName(f.name).Kind == OldSite {
 			continue
 		}
 		s.dropNote(f.name)

@@ -4,42 +4,18 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// losslessMark is in the names of files that have no lost message. The manifest cannot say it: release 0.6 refuses unknown keys there.
-const losslessMark = ".lossless."
-
-// FileOfLossless is FileOfSite for a state that has no confirmed message which the cluster lacks.
-func FileOfLossless(cluster, service string, promotion uint64, id string) string {
-	return fileAside(cluster, service, fmt.Sprintf("%ssite-%d-%s", losslessMark, promotion, id))
-}
-
-// FileOfLosslessEpoch is FileSetAside for such a state.
-func FileOfLosslessEpoch(cluster, service string, epoch uint16) string {
-	return fileAside(cluster, service, fmt.Sprintf("%sbefore-epoch-%d", losslessMark, epoch))
-}
-
-// IsLossless reports whether a file has a name of FileOfLossless, FileOfLosslessEpoch or MarkLossless.
-func IsLossless(file string) bool {
-	_, rest, _ := strings.Cut(file, ".") // a service may have the name of the mark
-	return strings.HasSuffix(file, setAsideSuffix) && strings.Contains(rest, losslessMark)
-}
-
 // MarkLossless renames a file of [SiteState], because the cluster has recovered all that it had lost of it.
 func (s *States) MarkLossless(file string) error {
-	at := asideFile.FindStringIndex(file)
-	if at == nil {
-		at = missingFile.FindStringIndex(file)
-	}
-	if at == nil || checkName(file) != nil {
+	if !ParseName(file).Comparable() || checkName(file) != nil {
 		return fmt.Errorf("%.100q is not a state with lost messages", file)
 	}
-	marked := withMark(file, at[0], losslessMark)
+	marked := withMark(file, recoveredMark)
 	root, err := s.dir.open()
 	if err != nil {
 		return err
@@ -63,7 +39,7 @@ func (s *States) Remains(c *catalog.ClusterView) map[string]*statefile.Manifest 
 	}
 	entries, _ := os.ReadDir(s.options.Dir) // there is no directory before something was saved
 	for _, e := range entries {
-		if c.Era == 0 || !IsOfSite(e.Name()) {
+		if c.Era == 0 || ParseName(e.Name()).Kind != OldSite {
 			continue
 		}
 		if f, err := s.openSaved(e.Name()); err == nil && f.manifest.Cluster == c.Name {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -55,20 +54,6 @@ func (s *States) Save(ctx context.Context, t *Target, m *perdurepb.SaveClusterRe
 		err = send(&perdurepb.SaveClusterResponse{Saved: saved, Progress: v.progress()})
 	}
 	return err
-}
-
-// FileOfEpoch returns a name for the state with which an epoch of a cluster begins. No two
-// names are alike, because the cluster may already be about to load an earlier file.
-func FileOfEpoch(cluster, service string, epoch uint16) string {
-	which := fmt.Sprintf(".epoch-%d.%d", epoch, time.Now().UnixMicro())
-	return fileStem(cluster, service, len(which)) + which + stateSuffix
-}
-
-// FileSetAside returns the name for the state of a service that was missing when an epoch of
-// its cluster began. No cluster loads such a file by itself.
-func FileSetAside(cluster, service string, epoch uint16) string {
-	which := fmt.Sprintf(".before-epoch-%d", epoch)
-	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
 }
 
 // SaveLast saves the last state of a service that runs alone, because its epoch has ended. It

@@ -49,7 +49,7 @@ func (s *States) filesWith(cluster, want string) (list []*savedFile, bad []strin
 		return nil, []string{s.dir.failed("read the state directory", err).Text}
 	}
 	for _, e := range entries {
-		promoted := want != "" && IsOfSite(e.Name()) // see Remains
+		promoted := want != "" && ParseName(e.Name()).Kind == OldSite // see Remains
 		if !e.Type().IsRegular() || !strings.HasSuffix(e.Name(), stateSuffix) && !promoted || checkName(e.Name()) != nil {
 			continue
 		}

@@ -14,13 +14,6 @@ import (
 // from an older record, or the definition has changed since the save. The cluster loads the other stores.
 // The surplus goes into a file that is set aside, where the status shows it.
 
-// fileOfSurplus returns the name for the surplus of the state with a hash. Every attempt to load that
-// state writes the same file.
-func fileOfSurplus(cluster, service, hash string) string {
-	which := ".surplus-" + hash[:min(8, len(hash))]
-	return fileStem(cluster, service, len(which)+len(setAsideSuffix)) + which + stateSuffix + setAsideSuffix
-}
-
 // divide returns the stores of f that are among the given ones, and the others.
 func (f *savedFile) divide(stores []string) (among, surplus []string) {
 	for _, s := range f.manifest.Stores {
@@ -58,7 +51,8 @@ func (l *StartLoads) fitting(t *Target, f *savedFile, stores []string) (part *sa
 // setAside writes the stores of f that are not among those of the cluster into a file of their own.
 func (l *StartLoads) setAside(t *Target, f *savedFile, stores []string) error {
 	_, surplus := f.divide(stores)
-	name := fileOfSurplus(t.Cluster.Name, t.Service, f.manifest.StateHash)
+	hash := f.manifest.StateHash // so every attempt to load that state writes the same file
+	name := Name{Kind: Surplus, ID: hash[:min(8, len(hash))]}.File(t.Cluster.Name, t.Service)
 	if _, err := l.s.openSaved(name); err == nil || len(surplus) == 0 {
 		return nil
 	}

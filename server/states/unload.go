@@ -2,10 +2,8 @@ package states
 
 import (
 	"errors"
-	"fmt"
 	"os"
 	"slices"
-	"strings"
 
 	"github.com/perdure/perdure/internal/wholefile"
 )
@@ -15,13 +13,10 @@ import (
 func (s *States) Unload(cluster string, epoch uint16) (file, hash string, err error) {
 	entries, _ := os.ReadDir(s.options.Dir)      // there is no directory before something was saved
 	for _, e := range slices.Backward(entries) { // an attempt that has failed may have left an earlier file
-		name, _, _ := strings.Cut(e.Name(), stateSuffix+loadedSuffix)
-		if name != e.Name() {
-			name += stateSuffix
-		}
-		if !strings.Contains(name, fmt.Sprintf(".epoch-%d.", epoch)) || !loadedEpoch.MatchString(name+loadedSuffix) {
+		if n := ParseName(e.Name()); n.Kind != Beginning || n.Number != uint64(epoch) {
 			continue
 		}
+		name := beforeLoad(e.Name())
 		f, err := s.openSaved(e.Name())
 		if err != nil || f.manifest.Cluster != cluster {
 			continue

@@ -69,7 +69,7 @@ func (rp *Repairer) onCopyState(ctx context.Context, m stateCopy) error {
 	if at < 0 {
 		return fmt.Errorf("server %s has no service of cluster %d in epoch %d", rp.Process.Name, m.Cluster, m.Epoch)
 	}
-	name := states.FileOfEpoch(c.Name, c.Present()[at].Name, c.Epoch+1)
+	name := states.BeginningOf(c.Epoch+1).File(c.Name, c.Present()[at].Name)
 	err := rp.Transfer.FetchState(ctx, m.Server, m.File, m.StateHash, name)
 	if err == nil {
 		rp.Process.Logger.Info("the state with which the next epoch begins is here too", "cluster", c.Name, "file", name)

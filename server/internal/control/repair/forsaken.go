@@ -24,13 +24,11 @@ func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID 
 	return last > 0 && cluster.EraOf(term) < c.Era
 }
 
-// fileOfForsaken returns the function that names the file of a forsaken copy. A lossless promotion has lost nothing of
+// nameOfForsaken returns the name for the state of a forsaken copy. A lossless promotion has lost nothing of
 // a log of the era before it, unless that log shows a release.
-func fileOfForsaken(c *catalog.ClusterView, log cluster.Log) func(cluster, service string, promotion uint64, id string) string {
-	if d, err := cluster.Describe(log, 0); err == nil && lostNothing(c.Began, d) {
-		return states.FileOfLossless
-	}
-	return states.FileOfSite
+func nameOfForsaken(c *catalog.ClusterView, log cluster.Log, id string) states.Name {
+	d, err := cluster.Describe(log, 0)
+	return states.Name{Kind: states.OldSite, Number: c.Era, ID: id, Recovered: err == nil && lostNothing(c.Began, d)}
 }
 
 // lostNothing reports whether an era has all that a log has confirmed. A gate with an empty set is still closing after a release.

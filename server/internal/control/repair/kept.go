@@ -53,7 +53,7 @@ func (rp *Repairer) keptCopies() (all []keptCopy) {
 	return all
 }
 
-// KeptCopies says why this server still has copies that the definition lacks, and what an operator can do.
+// KeptCopies says why this server still has old copies, and what an operator can do.
 func (rp *Repairer) KeptCopies() (warnings []string) {
 	for _, k := range rp.keptCopies() {
 		warnings = append(warnings, fmt.Sprintf("server %s keeps an old copy of cluster %s, because it cannot set the copy aside: %s; "+

@@ -188,7 +188,7 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		}); err != nil || stores == 0 { // without stores there is nothing to save
 			return err
 		}
-		saved.File = states.FileOfEpoch(c.Name, h.Name, c.Epoch+1)
+		saved.File = states.BeginningOf(c.Epoch+1).File(c.Name, h.Name)
 		t := rp.Transfer.StateTarget(c, h)
 		t.Ending = &store.Place{Realm: rp.Realm.ID(), Cluster: c.ID, Epoch: c.Epoch}
 		saved.StateHash, err = rp.States.SaveLast(ctx, t, saved.File)
@@ -277,7 +277,8 @@ func (rp *Repairer) SaveBehind(c *catalog.ClusterView, service string, log *raft
 	if len(entries) == 0 {
 		first = orphans[0].Index
 	}
-	file, damaged := states.FileOfBehind(c.Name, service, log.Copy().ReplicaID, first), 0
+	name := states.Name{Kind: states.Behind, ID: fmt.Sprint(log.Copy().ReplicaID), Number: first}
+	file, damaged := name.File(c.Name, service), 0
 	n, err := rp.States.SaveBehind(c, file, func() (*salvage.Found, error) {
 		found, err := salvage.Find(append(entries, orphans...), rp.Realm.View(), c.ID)
 		if err == nil {
@@ -334,10 +335,12 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 		if !rp.saving.Begin(c.ID) {
 			continue // it is being done; a replica may get the number of a copy that is deleted now
 		}
-		old := map[realm.Durability][]uint64{} // which may have changed since
-		for d := range datadir.Modes {
-			if ids := slices.DeleteFunc(rp.outdated(d, c), func(id uint64) bool { return rp.forsaken(c, d, id) }); len(ids) > 0 {
-				old[d] = ids
+		var old []leftover
+		for d := range datadir.Modes { // the durability may have changed since
+			for _, id := range rp.outdated(d, c) {
+				if !rp.forsaken(c, d, id) {
+					old = append(old, leftover{cluster: c, service: h.Name, durability: d, copy: id, successor: h})
+				}
 			}
 		}
 		if len(old) == 0 {
@@ -346,14 +349,8 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 		}
 		rp.Process.Go(func() {
 			defer rp.saving.End(c.ID)
-			for d, ids := range old {
-				was := *h
-				was.Durability = d
-				for _, id := range ids {
-					if err := rp.discard(ctx, v, c, &was, id); err != nil && ctx.Err() == nil { // after a stop, the server tries again when it starts
-						rp.Process.Logger.Error("a copy from an earlier epoch was not removed", "cluster", c.Name, "service", h.Name, "err", err)
-					}
-				}
+			for _, l := range old {
+				rp.retireNow(ctx, v, l)
 			}
 		})
 	}
@@ -391,55 +388,54 @@ func (rp *Repairer) outdated(d realm.Durability, c *catalog.ClusterView) []uint6
 	})
 }
 
-// leftBehind reports whether the present epoch began without a copy of a service, or the copy has gone astray.
+// leftBehind returns the log of a copy without which the present epoch began, or that has gone astray. It returns nil for any other copy.
 // A copy that the present group has filled is not such a copy. A change of the durability replaces it, and loses nothing.
-func (rp *Repairer) leftBehind(c *catalog.ClusterView, h *hosted.Service, copyID uint64) (bool, error) {
-	if _, last, _ := rp.Engines.Position(h.Durability, copyID); last == 0 {
-		return false, nil
+func (rp *Repairer) leftBehind(l leftover) (*raftlog.Log, error) {
+	if l.successor == nil {
+		return nil, nil
 	}
-	log, err := rp.Engines.Log(h.Durability, copyID)
+	if _, last, _ := rp.Engines.Position(l.durability, l.copy); last == 0 {
+		return nil, nil
+	}
+	log, err := rp.Engines.Log(l.durability, l.copy)
 	if err != nil {
-		return false, err
+		return nil, err
 	}
-	return log.Astray() || h.Late && !cluster.AssignedIn(log.Copy().ReplicaID, c.Epoch), nil
+	absent := l.successor.Late && !cluster.AssignedIn(log.Copy().ReplicaID, l.cluster.Epoch)
+	if !absent && !log.Astray() {
+		return nil, nil
+	}
+	return log, nil
 }
 
-// discard deletes a copy that no service has any more. A copy that was left behind may have messages that the cluster has lost,
-// so its state is saved first. The same holds if the realm has lost the copy's revision.
-func (rp *Repairer) discard(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service, copyID uint64) error {
-	behind, err := rp.leftBehind(c, h, copyID)
+// saveLeftBehind sets the state of such a copy aside, because it may have messages that the cluster has lost.
+func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog.Log) error {
+	if l.successor.Reader.Load() && log.GaveUp() {
+		return nil // a read replica is never there when a group begins, so this one was not missing
+	}
+	c, old := l.cluster, *l.successor
+	old.Durability, old.Copy, old.Replica = l.durability, l.copy, log.Copy().ReplicaID
+	file := rp.States.Unused(rp.nameOfAbsent(c, l.copy, log).File(c.Name, l.service), old.Replica)
+	term, err := cluster.TermAlone(log)
 	if err != nil {
 		return err
 	}
-	if behind {
-		log, err := rp.Engines.Log(h.Durability, copyID)
-		if err != nil {
+	var stores []store.StoreStats
+	if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
+		if err := h.Group.Do(ctx, func(cluster.Now) { stores = h.Machine.Stats() }); err != nil {
 			return err
 		}
-		if h.Reader.Load() && log.GaveUp() {
-			// A read replica is never there when a group begins. This one was not missing.
-			return rp.Engines.Remove(h.Durability, copyID)
+		t := rp.Transfer.StateTarget(c, h)
+		t.Term = term
+		if _, err := rp.States.SaveLast(ctx, t, file); err != nil {
+			return &unsavedError{err, stores}
 		}
-		old := *h
-		old.Copy, old.Replica = copyID, log.Copy().ReplicaID
-		file := rp.States.Unused(rp.fileOfMissing(c, h.Name, copyID, log), old.Replica)
-		term, err := cluster.TermAlone(log)
-		if err != nil {
-			return err
-		}
-		if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
-			t := rp.Transfer.StateTarget(c, h)
-			t.Term = term
-			_, err := rp.States.SaveLast(ctx, t, file)
-			return err
-		}); err != nil {
-			return fmt.Errorf("its state is not set aside: %w", err)
-		}
-		rp.Process.Logger.Warn("the cluster was formed again without the data of this service; its state is set aside, and may have messages that the cluster has lost", "cluster", c.Name, "service", h.Name, "file", file)
-	} else if err := rp.saveIfLost(ctx, v, leftover{c, h.Name, h.Durability, copyID}); err != nil {
-		return fmt.Errorf("its state is not set aside: %w", err)
+		return nil
+	}); err != nil {
+		return err
 	}
-	return rp.Engines.Remove(h.Durability, copyID)
+	rp.Process.Logger.Warn("the cluster was formed again without the data of this service; its state is set aside, and may have messages that the cluster has lost", "cluster", c.Name, "service", l.service, "file", file)
+	return nil
 }
 
 // recordEpochStart records in the realm that a cluster has the state with which its epoch begins. From

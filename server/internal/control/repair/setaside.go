@@ -31,11 +31,12 @@ type leftover struct {
 	service    string
 	durability realm.Durability
 	copy       uint64
+	successor  *hosted.Service // the same service in the present epoch, if the copy is from an earlier one
 }
 
 // RetireService deletes the copy of a service that the realm does not have any more.
 func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Service) {
-	rp.retire(v, leftover{h.Known, h.Name, h.Durability, h.Copy})
+	rp.retire(v, leftover{cluster: h.Known, service: h.Name, durability: h.Durability, copy: h.Copy})
 }
 
 // retire deletes a leftover. In a realm that was formed again, that takes a while: see retireAll.
@@ -77,7 +78,7 @@ func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
 // retireNow sets the messages of a leftover aside if necessary, and deletes it. It reports whether that has
 // succeeded; otherwise the status says why not. The caller has made the cluster busy with saving.
 func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) bool {
-	err := rp.saveIfLost(ctx, v, l)
+	err := rp.saveIfNeeded(ctx, v, l)
 	if err == nil {
 		err = rp.removeCopy(l)
 	}
@@ -86,14 +87,26 @@ func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) 
 		return true
 	}
 	if rp.keep(l, err) && ctx.Err() == nil {
-		rp.Process.Logger.Warn("a copy that the definition lacks is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
+		rp.Process.Logger.Warn("an old copy is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
 	}
 	return false
 }
 
+// saveIfNeeded sets the messages of a leftover aside if its cluster or the realm may have lost them.
+func (rp *Repairer) saveIfNeeded(ctx context.Context, v *catalog.View, l leftover) error {
+	log, err := rp.leftBehind(l)
+	if err != nil {
+		return err
+	}
+	if log != nil {
+		return rp.saveLeftBehind(ctx, l, log)
+	}
+	return rp.saveIfLost(ctx, v, l)
+}
+
 // removeCopy deletes a leftover, and the record of its seat.
 func (rp *Repairer) removeCopy(l leftover) error {
-	if err := rp.Engines.Remove(l.durability, l.copy); err != nil {
+	if err := rp.Engines.Remove(l.durability, l.copy); err != nil || l.successor != nil { // then the service stays
 		return err
 	}
 	c, seat := rp.Realm.View().ClusterByID(l.cluster.ID), rp.seatOf(l.copy)
@@ -126,18 +139,19 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 		return err
 	}
 	id := fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, l.copy, log.Copy().ReplicaID, svc.Term(), svc.Applied())))
-	file, c := states.FileOfLost(l.cluster.Name, l.service, id), v.ClusterByID(l.cluster.ID)
+	name, c := states.Name{Kind: states.Lost, ID: id}, v.ClusterByID(l.cluster.ID)
 	if c != nil && rp.forsaken(c, l.durability, l.copy) && svc.Revision() > 0 {
 		// Even without messages, the file tells that those in the files of other services were consumed.
-		file = fileOfForsaken(c, log)(l.cluster.Name, l.service, c.Era, id)
+		name = nameOfForsaken(c, log, id)
 	} else {
 		if lost, err := rp.hasLost(ctx, v, l.cluster.ID, svc); err != nil || !lost {
 			return err
 		}
 		if c == nil && v.Promotions.Number() > 0 {
-			file = states.FileOfSite(l.cluster.Name, l.service, v.Promotions.Number(), id)
+			name.Kind, name.Number = states.OldSite, v.Promotions.Number()
 		}
 	}
+	file := name.File(l.cluster.Name, l.service)
 	if err := rp.SaveBehind(l.cluster, l.service, log, 0); err != nil {
 		return &unsavedError{err, svc.Stats()}
 	}

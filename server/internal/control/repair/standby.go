@@ -52,17 +52,15 @@ func (rp *Repairer) awaitsPromotion(h *hosted.Service) string {
 		c.Active, c.Defined(), c.StandbySite)
 }
 
-// fileOfMissing returns the name for the state of a copy that was missing when its cluster was formed again. The lossless
+// nameOfAbsent returns the name for the state of a copy that was missing when its cluster was formed again. The lossless
 // promotion of a cluster has lost nothing of it, unless its log shows a release.
-func (rp *Repairer) fileOfMissing(c *catalog.ClusterView, service string, copyID uint64, log *raftlog.Log) string {
+func (rp *Repairer) nameOfAbsent(c *catalog.ClusterView, copyID uint64, log *raftlog.Log) states.Name {
 	if log.Astray() {
-		return states.FileOfAstray(c.Name, service, c.Epoch)
+		return states.Name{Kind: states.Astray, Number: uint64(c.Epoch)}
 	}
 	d, err := cluster.Describe(log, 0)
-	if err != nil || !slices.Contains(c.LosslessSeats, rp.seatOf(copyID)) || (cluster.Gate{Sets: d.Newest.Gate}).Open() {
-		return states.FileSetAside(c.Name, service, c.Epoch)
-	}
-	return states.FileOfLosslessEpoch(c.Name, service, c.Epoch)
+	held := err == nil && !(cluster.Gate{Sets: d.Newest.Gate}).Open()
+	return states.Name{Kind: states.Absent, Number: uint64(c.Epoch), Recovered: held && slices.Contains(c.LosslessSeats, rp.seatOf(copyID))}
 }
 
 // FormInSite forms a switching cluster again by a plan. Its standbys have ended, except for the missing ones.

@@ -140,7 +140,7 @@ func (x *export) sendLost(ctx context.Context, source *lostSource, remains map[s
 	from := &perdurepb.LostSource{
 		Server: source.server, File: source.File, Cluster: source.Manifest.Cluster, Promotion: x.promotion, Recoverable: true,
 	}
-	if states.IsOfMissing(source.File) {
+	if states.ParseName(source.File).Kind == states.Absent {
 		from.Promotion = 0
 	}
 	c := x.view.Cluster(source.Manifest.Cluster)

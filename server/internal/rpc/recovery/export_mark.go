@@ -24,7 +24,7 @@ type storeAtPromotion struct {
 func (x *export) mark(ctx context.Context, saved []savedState, certain bool) error {
 	for _, k := range saved {
 		left := func(st statefile.StoreSummary) bool { return x.unrecovered[storeAtPromotion{st.Name, k.Promotion}] }
-		if !certain || !x.selects(&k) || !k.whole || states.IsLossless(k.File) || slices.ContainsFunc(k.Manifest.Stores, left) {
+		if !certain || !x.selects(&k) || !k.whole || states.ParseName(k.File).Recovered || slices.ContainsFunc(k.Manifest.Stores, left) {
 			continue
 		}
 		asking, cancel := context.WithTimeout(ctx, peers.AskTimeout)

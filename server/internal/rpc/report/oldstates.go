@@ -19,14 +19,14 @@ import (
 func (rep *Reporter) addOld(c *perdurepb.ClusterStatus, old []states.OldState) {
 	for _, f := range old {
 		c.OldStates = append(c.OldStates, rep.oldState(c.Name, f))
-		if states.IsLossless(f.File) {
+		if f.Recovered {
 			addToCluster(c, rep.lossless(c.Name, f.File))
 		} else if f.SetAside {
 			what := fmt.Sprintf("%d old %s that the cluster may have lost", f.Messages, usertext.Plural(f.Messages, "message"))
 			if f.Messages == 0 {
 				what = "an old state without messages, whose deletions of keys the cluster may lack"
 			}
-			kind, ways := rep.waysBack(c.Name, f.File)
+			kind, ways := rep.waysBack(c.Name, f)
 			addToCluster(c, rep.keeps(kind, "%s, in %s of its state directory: %s", what, f.File, ways))
 		}
 	}
@@ -80,7 +80,7 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 			if state.Lossless {
 				found = append(found, rep.lossless(name, f.File))
 			} else if f.SetAside {
-				kind, ways := rep.waysBack(name, f.File)
+				kind, ways := rep.waysBack(name, f)
 				found = append(found, rep.keeps(kind,
 					"%d messages of cluster %s, which the definition lacks, in %s of its state directory: apply a definition with the stores %s; then %s",
 					f.Messages, name, f.File, strings.Join(state.Stores, ", "), ways))
@@ -97,43 +97,54 @@ func (rep *Reporter) addSetAside(r *perdurepb.StatusResponse, v *catalog.View, o
 
 func (rep *Reporter) oldState(part string, f states.OldState) *perdurepb.OldState {
 	return &perdurepb.OldState{File: f.File, Bytes: f.Bytes, Messages: f.Messages, SetAside: f.SetAside, Cluster: part, Stores: rep.States.StoresOf(f.File),
-		Lossless: states.IsLossless(f.File)}
+		Lossless: f.Recovered}
 }
 
 // waysBack says what an operator can do with a file that was set aside.
-func (rep *Reporter) waysBack(part, file string) (kind, text string) {
+func (rep *Reporter) waysBack(part string, f states.OldState) (kind, text string) {
 	name, _, _ := strings.Cut(part, "/")
 	v, home, homes := rep.Realm.View(), name, map[string]bool{}
-	for _, store := range rep.States.StoresOf(file) {
+	for _, store := range rep.States.StoresOf(f.File) {
 		if c, _ := v.StoreNamed(store); c == nil || c.Defined() == name {
 			homes[name] = true
 		} else { // the store has moved, or the realm has lost its move
 			home, homes[c.Defined()] = c.Defined(), true
 		}
 	}
-	if states.IsOfBehind(file) {
-		return findings.SetAside, "they followed a damaged entry, or had lost their state; for each store, perdure state export --store prints them " +
-			"and perdure store import stores them again; perdure cluster discard " + name + " deletes the file"
-	}
+	homes[home] = true
+	movedAtPromotion := home != name && v.Promotions.Number() > 0 && f.Comparable()
 	c := v.Cluster(part)
-	if states.IsOfSite(file) || states.IsOfMissing(file) && c != nil && c.HasSites() || home != name && v.Promotions.Number() > 0 {
-		homes[home] = true
-		ways, which := "", ""
-		if n := states.PromotionOf(file); n != 0 && n < v.Promotions.Number() {
+	kind, way := findings.SetAside, f.Kind.Way()
+	if movedAtPromotion {
+		way = states.Recover
+	}
+	switch way {
+	case states.Recover:
+		format := "perdure cluster recover %s stores those that the cluster lacks beside its newer messages, "
+		if f.Kind != states.Absent || movedAtPromotion || c != nil && c.HasSites() {
+			kind = findings.LostInPromotion
+			format = "perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, "
+		}
+		which := ""
+		if n := f.Promotion(); n != 0 && n < v.Promotions.Number() {
 			which = fmt.Sprint(" --promotion ", n)
 		}
 		for _, cluster := range slices.Sorted(maps.Keys(homes)) { // each command reads only the stores that its cluster has now
-			ways += fmt.Sprintf("perdure site lost %s exports those that the promotion has lost, perdure cluster recover %[1]s stores them, ", cluster+which)
+			text += fmt.Sprintf(format, cluster+which)
 		}
-		return findings.LostInPromotion, ways + "perdure cluster discard " + name + " deletes the file"
+	case states.Load:
+		load := func(cluster string) string {
+			return fmt.Sprintf("perdure cluster load %s --from-server %s %s", cluster, rep.Process.Name, f.File)
+		}
+		text = load(home) + " loads them while the cluster is suspended, if their stores are unused; "
+		if home != name {
+			text += fmt.Sprintf("if you move the stores to cluster %s again first, the command is %s; ", name, load(name))
+		}
+		text += "otherwise, " + byImport
+	case states.Import:
+		text = byImport
 	}
-	load := func(cluster string) string {
-		return fmt.Sprintf("perdure cluster load %s --from-server %s %s --replace", cluster, rep.Process.Name, file)
-	}
-	ways := fmt.Sprintf("perdure state export shows them, perdure cluster discard %s deletes them; "+
-		"%s loads them in place of what their stores have, which may be newer", name, load(home))
-	if home != name {
-		ways += fmt.Sprintf("; if you move the stores to cluster %s again first, the command is %s", name, load(name))
-	}
-	return findings.SetAside, ways
+	return kind, text + "perdure cluster discard " + name + " deletes the file"
 }
+
+const byImport = "for each store, perdure state export --store prints them, and perdure store import stores the lines that you give it; "
