@@ -78,7 +78,8 @@ func (r *run) definition() []byte {
 
 func (r *run) hasDoors() bool { return slices.Contains(storesOf(r.workloads), virtualStore) }
 
-func (r *run) hasSecond() bool { return len(r.broken) == 0 }
+// hasSecond reports whether the realm has a second cluster. Its link needs level 1.
+func (r *run) hasSecond() bool { return len(r.broken) == 0 && !r.held }
 
 // newest reads the newest definition.
 func newest(ctx context.Context, admin *client.Admin) (def *realm.Realm, revision uint64, err error) {

@@ -24,6 +24,7 @@ var (
 	commandFlag   = flag.String("command", "", "the program perdure for commands; by default -program, or the test builds it")
 	oldFlag       = flag.String("old", "", "the program of the previous release: the servers begin with it, and are upgraded during the run")
 	backFlag      = flag.Bool("back", false, "with -old: the servers also go back to that release")
+	heldFlag      = flag.Bool("held", false, "with -old: the realm begins at level 0, and rises during the upgrade; only the workloads of that level run")
 	packagesFlag  = flag.Bool("packages", false, "add the workload packages, which needs Python and Node.js; see make chaos-packages")
 	scheduleFlag  = flag.Duration("backup-every", 0, "the servers back up the realm at this interval, and these backups are checked; not with -old")
 	faultsFlag    = flag.String("faults", "", "only these faults, with commas; -NAME leaves one out; routine stands for those of maintenance")
@@ -55,6 +56,7 @@ type options struct {
 	secure                bool
 	program, command, old string
 	back                  string        // instead of old: the release with which the servers begin and end
+	held                  bool          // the servers of old keep the realm at level 0
 	packages              string        // the folder of installPackages
 	schedule              time.Duration // of backups by the servers; 0: they make none
 	faults                []fault
@@ -83,7 +85,7 @@ func TestChaos(t *testing.T) {
 		if o.mode = *modeFlag; o.mode == "" {
 			o.mode = []string{"memory", "sync", "async"}[o.seed%3]
 		}
-		o.secure = *tlsFlag == "on" || *tlsFlag == "" && o.seed%4 == 2
+		o.secure = *tlsFlag == "on" || *tlsFlag == "" && o.seed%4 == 2 && !o.held // the users of a run with TLS need level 3
 		o.workloads = runnable(chosen, o.secure)
 		t.Run(fmt.Sprintf("%d-%s", o.seed, o.mode), func(t *testing.T) {
 			t.Cleanup(func() {
@@ -151,6 +153,10 @@ func fromFlags(t *testing.T) options {
 			t.Fatal("-back needs -old")
 		}
 	}
+	o.held = *heldFlag
+	if o.held && o.old == "" {
+		t.Fatal("-held needs -old, without -back")
+	}
 	if o.schedule = *scheduleFlag; o.schedule > 0 && *oldFlag != "" {
 		t.Fatal("-backup-every does not work with -old")
 	}
@@ -171,7 +177,11 @@ func fromFlags(t *testing.T) options {
 	o.faults = slices.DeleteFunc(o.faults, func(f fault) bool {
 		return o.back != "" && (f.inside || f.notOld || f.name == raiseLevel.name)
 	})
-	o.workloads = choose(t, workloads, func(w workload) string { return w.name }, *workloadsFlag)
+	known := workloads
+	if o.held {
+		known = []workload{plain, pipeline, bank, registers, keyed, fenced, timed, history, values, rows}
+	}
+	o.workloads = choose(t, known, func(w workload) string { return w.name }, *workloadsFlag)
 	o.workloads = slices.DeleteFunc(o.workloads, func(w workload) bool { return w.name == packages.name && !*packagesFlag })
 	if !slices.ContainsFunc(o.workloads, func(w workload) bool { return w.name == packages.name }) {
 		o.faults = slices.DeleteFunc(o.faults, func(f fault) bool { return f.name == killWorker.name })

@@ -160,6 +160,9 @@ func (r *run) skipLaterWorkloads(ctx context.Context) {
 	if err != nil {
 		r.t.Fatalf("read the level of the realm: %v", err)
 	}
+	if r.held && s.Level != 0 {
+		r.t.Fatalf("the realm begins at level %d, so it would not rise", s.Level)
+	}
 	r.workloads = slices.DeleteFunc(slices.Clone(r.workloads), func(w workload) bool {
 		later := uint32(w.level) > s.Level
 		if later {
@@ -180,6 +183,9 @@ func (r *run) startServers(f *harness.Fleet, program, logPrefix string) {
 		n.Program, n.Log = program, filepath.Join(r.dir, logPrefix+n.Name+".log")
 		n.ServesHTTP, n.ServesAMQP, n.ServesAMQPAPI = true, r.hasDoors(), r.hasDoors()
 		r.security.equip(n)
+		if r.held && f == r.fleet {
+			n.Flags = append(n.Flags, holdLevel)
+		}
 		if r.schedule > 0 && f == r.fleet {
 			f.Tolerate("backup failed")
 			n.Flags = append(n.Flags, "--backup-to", r.series(), "--backup-every", r.schedule.String(), "--backup-keep", "1000")

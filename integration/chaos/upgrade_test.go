@@ -10,6 +10,9 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
+// holdLevel keeps a new realm of release 0.6 at level 0. This version has no such flag, and serves no client before the realm has risen.
+const holdLevel = "--hold-level"
+
 // rolling reports whether servers change their program during storms.
 func (r *run) rolling() bool { return r.hazards.mixed || r.back != "" }
 
@@ -76,6 +79,7 @@ func (u *turn) install(n *harness.Node, program string) {
 	u.cycle(func(n *harness.Node) {
 		n.Stop()
 		n.Program = program
+		n.Flags = slices.DeleteFunc(n.Flags, func(flag string) bool { return flag == holdLevel })
 		u.hazards.mu.Lock()
 		defer u.hazards.mu.Unlock()
 		u.hazards.upgraded = append(u.hazards.upgraded, n)
