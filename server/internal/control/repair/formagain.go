@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/internal/eventlog"
-	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -67,32 +66,32 @@ func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h
 }
 
 // formAgain has a cluster formed again if that is necessary and may happen without an
-// operator. It returns what a lost service waits for, or why it cannot return.
-func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) string {
+// operator. It returns what a lost service waits for, and whether it cannot return without an operator.
+func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (why string, operator bool) {
 	members := rp.settledMembers(ctx, c)
 	o := lostquorum.Assess(seatsOf(c), members)
 	switch {
 	case c.Beginning != nil: // the logs may end in different eras, and only an operator can accept that
-		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again"
+		return "waits for the promotion of site " + c.Active + "; if that was interrupted, run perdure site promote again", false
 	case !o.Dead && len(o.Silent) > 0:
-		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.Silent, ", ")
+		return "waits for the leader of the cluster, or for servers that do not answer: " + strings.Join(o.Silent, ", "), false
 	case !o.Dead && c.Resizing != 0 && !lostquorum.Electable(members):
-		return noMajority
+		return noMajority, true
 	case !o.Dead:
-		return "waits for the leader of the cluster, which gives it a new replica"
+		return "waits for the leader of the cluster, which gives it a new replica", false
 	case len(o.Silent) > 0:
-		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.Silent, ", ")
+		return "waits for all servers of the cluster, because a majority may have forgotten something; these do not answer: " + strings.Join(o.Silent, ", "), false
 	case brokenOf(c, members) != "":
-		return "waits: " + brokenOf(c, members)
+		return "waits: " + brokenOf(c, members), false
 	case !o.Allowed:
-		return noMajority
+		return noMajority, true
 	case o.First != h.Seat:
-		return "waits for the other services, which form the cluster again"
+		return "waits for the other services, which form the cluster again", false
 	}
 	if why := rp.beginEpoch(ctx, v, c, nil); why != "" {
-		return "waits: the cluster cannot be formed again yet: " + why
+		return "waits: the cluster cannot be formed again yet: " + why, false
 	}
-	return "waits for the other services, which form the cluster again"
+	return "waits for the other services, which form the cluster again", false
 }
 
 // brokenOf looks for a server whose disk is too damaged for a new replica. It returns advice for the operator, or "".
@@ -106,7 +105,7 @@ func brokenOf(c *catalog.ClusterView, members map[uint64]lostquorum.Member) stri
 }
 
 // noMajority says that a cluster cannot recover by itself.
-const noMajority = findings.NoReturn + "the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
+const noMajority = "the cluster has lost its majority; if all disks are mounted, run perdure cluster force-quorum"
 
 // beginEpoch has a dead cluster formed again. It returns why that is not possible yet.
 func (rp *Repairer) beginEpoch(ctx context.Context, v *catalog.View, c *catalog.ClusterView, missing []uint64) string {

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -57,12 +56,11 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 // readmit asks for a new replica for a lost service. It reports whether the next pass is due.
 func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (again bool) {
 	if why := rp.supersede(h); why != "" {
-		h.WaitsFor.Store(&why)
+		h.Needs.Store(&hosted.Need{Text: why})
 		return false
 	}
 	if why := rp.Engines.Broken(h.Durability); why != "" {
-		why = findings.NoReturn + why
-		h.WaitsFor.Store(&why)
+		h.Needs.Store(&hosted.Need{Text: why, Operator: true})
 		return false
 	}
 	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
@@ -79,8 +77,8 @@ func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.Clu
 	logger.Debug("no new replica yet", "err", err)
 	forming, cancel := context.WithTimeout(ctx, formAgainTimeout)
 	defer cancel()
-	why := rp.formAgain(forming, v, c, h)
-	h.WaitsFor.Store(&why)
+	why, operator := rp.formAgain(forming, v, c, h)
+	h.Needs.Store(&hosted.Need{Text: why, Operator: operator})
 	if !errors.Is(h.Err, ErrLate) && c.Stays(h.Seat) {
 		return false
 	}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -222,23 +223,16 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 	if h != nil && !h.Running() && c.HasSites() {
 		st.HasCopy, _ = rep.Engines.Exists(h.Durability, h.Copy) // a copy that cannot be found is of no use
 	}
-	switch {
-	case h == nil:
-		if svc.ServerName == rep.Process.Name {
-			st.State = "waiting"
-		}
+	if h == nil && svc.ServerName != rep.Process.Name {
 		return st, nil
-	case h.Lost():
-		st.State, st.Detail, st.WaitsFor = "rejoining", h.Needs()+": "+h.Err.Error(), rep.awaitedServers(c)
-		if h.CannotReturn() {
-			st.State = "fenced"
-		}
+	}
+	phase, reason := h.Phase()
+	st.State, st.Detail = stateOfPhase[phase], reason
+	switch phase {
+	case hosted.Lost, hosted.Fenced:
+		st.WaitsFor = rep.awaitedServers(c)
 		return st, nil
-	case h.Group == nil && h.Err != nil:
-		st.State, st.Detail = "stopped", h.Err.Error()
-		return st, nil
-	case h.Group == nil:
-		st.State, st.Detail = "waiting", h.Waiting
+	case hosted.Waiting, hosted.Stopped:
 		return st, nil
 	}
 	status, err := h.Group.Status(ctx)
@@ -249,13 +243,9 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 		return st, nil
 	}
-	st.State, st.Applied, st.LastIndex, st.Commit = status.Role, status.Applied, status.Last, status.Commit
+	st.State, st.Applied, st.LastIndex, st.Commit = cmp.Or(st.State, status.Role), status.Applied, status.Last, status.Commit
 	st.LagEntries = status.Commit - min(status.Applied, status.Commit)
-	if !h.Joined() {
-		st.State, st.Detail = "rejoining", "it has a new replica, which gets its vote when it has caught up"
-		if svc.Reader {
-			st.Detail = "it has a new replica, which copies the data"
-		}
+	if phase == hosted.CatchingUp {
 		st.ArrivedBytes = h.Group.Arrived()
 		if status.Leader == 0 {
 			st.WaitsFor = rep.awaitedServers(c)
@@ -289,6 +279,11 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 	}
 	return st, &status
+}
+
+// stateOfPhase has the words of the status. A running service shows its role.
+var stateOfPhase = map[hosted.Phase]string{
+	hosted.Waiting: "waiting", hosted.CatchingUp: "rejoining", hosted.Lost: "rejoining", hosted.Fenced: "fenced", hosted.Stopped: "stopped",
 }
 
 // describedAtOnce bounds the stores and durables that one turn of a group describes. They take about a

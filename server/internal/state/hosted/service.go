@@ -2,14 +2,11 @@ package hosted
 
 import (
 	"context"
-	"errors"
 	"slices"
-	"strings"
 	"sync/atomic"
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
-	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/histogram"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -57,7 +54,7 @@ type Progress struct {
 	Suspended atomic.Bool                         // whether the cluster is suspended, as this replica has applied it
 	ReadOnly  atomic.Pointer[ReadOnlyStoresSince] // as this replica has applied it
 	Settled   atomic.Bool                         // whether the others are known to count on this replica
-	WaitsFor  atomic.Pointer[string]              // the condition for a new replica; set while it is lost
+	Needs     atomic.Pointer[Need]                // the condition for a new replica; set while it is lost
 	Resizing  atomic.Uint64                       // the revision whose services the group was told to have
 
 	// Of a service that leads.
@@ -131,9 +128,6 @@ func (h *Service) hasReached(known *atomic.Bool, fact func() bool) bool {
 	return known.Load()
 }
 
-// Lost reports whether the service does not run because it may have forgotten something.
-func (h *Service) Lost() bool { return h.Group == nil && errors.Is(h.Err, cluster.ErrMayHaveForgotten) }
-
 // Stranded reports whether the service has a new replica that has no vote yet, as far as it
 // knows, and no leader that could give it one.
 func (h *Service) Stranded() bool {
@@ -142,48 +136,6 @@ func (h *Service) Stranded() bool {
 	}
 	leader, _ := h.Group.Leader()
 	return leader == 0
-}
-
-// CannotReturn reports whether a lost service needs an operator.
-func (h *Service) CannotReturn() bool { return strings.HasPrefix(h.Needs(), findings.NoReturn) }
-
-// Needs says what a lost service waits for.
-func (h *Service) Needs() string {
-	if why := h.WaitsFor.Load(); why != nil {
-		return *why
-	}
-	return "asks for a new replica"
-}
-
-// Unready returns why a service is not ready, or "" if it is.
-func Unready(h *Service) string {
-	switch {
-	case h == nil:
-		return "is about to start"
-	case h.Lost():
-		return h.Needs() + ": " + h.Err.Error()
-	case h.Err != nil:
-		return h.Err.Error()
-	case h.Group == nil:
-		return "does not run yet; " + h.Waiting
-	case !h.Running():
-		return h.Group.Err().Error()
-	}
-	if leader, _ := h.Group.Leader(); leader == 0 {
-		return "no leader"
-	}
-	switch voters := h.Group.Voters(); {
-	case h.Reader.Load() && !h.Joined():
-		return "copies the data of its cluster"
-	case h.Reader.Load():
-	case !slices.Contains(voters, h.Replica):
-		return "catches up, and has no vote yet"
-	case !h.Settled.Load() && h.Replica != h.Seat:
-		return "has its vote back, and the others learn that now"
-	case !h.Group.CaughtUp():
-		return "catches up with its leader"
-	}
-	return ""
 }
 
 // Unplaced says what of its definition the cluster of a leader does not have yet, and why.
