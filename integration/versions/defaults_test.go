@@ -80,6 +80,9 @@ func TestUpgradeToSafeDefaults(t *testing.T) {
 	run(t, old, f, "backup", backup)
 	restartAs(program, f.Nodes...)
 	planned := run(t, program, f, "realm", "upgrade", "--dry-run")
+	if notes := try(t, program, f, "realm", "upgrade", "--dry-run").errors; !strings.Contains(notes, "closes the way back") {
+		t.Errorf("the dry run does not say what cannot be undone: %s", notes)
+	}
 	wantLevel(t, f, lastLevel)
 	stopped := try(t, program, f, "realm", "upgrade", "--yes")
 	for _, want := range []string{

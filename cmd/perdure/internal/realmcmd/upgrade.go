@@ -86,6 +86,9 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 		}
 	}
 	view.Defaults, view.Matchers = s.defaults, s.matchers
+	if dryRun && s.levelWaits != "" {
+		fmt.Fprintf(p.Stderr, "perdure: %s\nperdure: the upgrade raises the level even if it then stops for your choice. %s\n", s.levelWaits, closesWayBack)
+	}
 	noteUnlisted(ctx, p, c.Admin())
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)

@@ -41,6 +41,7 @@ func (d *OldDefault) choices() string {
 // survey has what the upgrade knows of a realm.
 type survey struct {
 	stored     *client.Realm // nil without a definition
+	levelWaits string        // empty if the realm has the newest level
 	definition *realm.Realm
 	durables   map[string][]client.DurableInfo // by store
 	links      []client.LinkStatus
@@ -52,8 +53,12 @@ type survey struct {
 func takeSurvey(ctx context.Context, a *client.Admin) (*survey, error) {
 	s := &survey{durables: map[string][]client.DurableInfo{}, defaults: []OldDefault{}, matchers: []OldMatcher{}}
 	status, err := a.BriefStatus(ctx, true)
-	if err != nil || status.Revision == 0 {
-		return s, err
+	if err != nil {
+		return nil, err
+	}
+	s.levelWaits = status.LevelWaits
+	if status.Revision == 0 {
+		return s, nil
 	}
 	if s.stored, err = a.GetRealm(ctx, 0); err != nil {
 		return nil, err
@@ -212,7 +217,7 @@ func (s *survey) undecided(p *cli.Program, output cli.Format) error {
 		fmt.Fprintln(p.Stderr, strings.Join(choices, "\n"))
 	}
 	return cli.Failuref("INVALID_ARGUMENT", "no default was changed, because the old behaviour of %s is in use; "+
-		"perdure realm upgrade --dry-run has two lines for each: add one with perdure realm edit, or run it, and repeat the upgrade",
+		"perdure realm upgrade --dry-run has two lines for each: choose one, run it if it is a command, else add it with perdure realm edit, and repeat the upgrade",
 		cli.CountOf(len(choices), "element"))
 }
 
