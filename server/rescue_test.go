@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
@@ -81,6 +82,8 @@ func TestStatusAdvisesToRecoverFromAnAbsentService(t *testing.T) {
 		nodes := ofRelease(t, cluster.NewestLevel, 1, 3)
 		core, behind, wiped, absent := nodes[0], nodes[1], nodes[2], nodes[3]
 		core.apply(replace(t, testRealm, "{name: main-1, server: s1}", "{name: a, server: s2}\n      - {name: b, server: s3}\n      - {name: c, server: s4}"))
+		served(t, nodes[1:]).mustPublisher("flights").stored(1, 1, bodies("safe"))
+		time.Sleep(time.Second)
 		behind.stop()
 		served(t, nodes[2:]).mustPublisher("flights").stored(1, 1, bodies("lost"))
 		wiped.stop()
@@ -89,12 +92,18 @@ func TestStatusAdvisesToRecoverFromAnAbsentService(t *testing.T) {
 		if err := errors.Join(os.RemoveAll(wiped.config.Data), os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
+		if err := core.realm.FormAgain(core.ctx()); err != nil { // from now on, servers save all old copies
+			t.Fatal(err)
+		}
 		there := []*node{open(t, behind.config), open(t, wiped.config)}
 		core.until("the cluster is formed again", func() bool {
 			_, err := core.admin.ForceQuorum(core.ctx(), &perdurepb.ForceQuorumRequest{Cluster: "main", Missing: []string{"c"}, Confirm: true})
 			return err == nil
 		})
 		served(t, there).mustPublisher("flights").stored(1, 1, bodies("newer"))
+		if status := there[0].warns("set-aside"); !strings.Contains(status, "has nothing to recover") {
+			t.Errorf("the cluster has continued with the data of s2, whose status is %s", status)
+		}
 
 		absent = open(t, absent.config)
 		absent.warns("cannot set the copy aside")

@@ -150,6 +150,12 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 		if c == nil && v.Promotions.Number() > 0 {
 			name.Kind, name.Number = states.OldSite, v.Promotions.Number()
 		}
+		if l.successor != nil && !l.successor.Late && log.GaveUp() {
+			// The service was not absent, so the epoch began with its state or a later one. Only a lost definition could have cost messages.
+			if name.Recovered, err = rp.Realm.Recorded(ctx, v, svc.Revision()); err != nil {
+				return err
+			}
+		}
 	}
 	file := name.File(l.cluster.Name, l.service)
 	if err := rp.SaveBehind(l.cluster, l.service, log, 0); err != nil {
