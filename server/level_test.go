@@ -170,6 +170,27 @@ func TestOldDataRisesWhenNoOldServerIsUp(t *testing.T) {
 	})
 }
 
+// The only upgraded server starts first, and finds no old one up. It must look again when they start.
+func TestOldServersThatStartLaterBlockTheRise(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		nodes := ofRelease(t, 3, 1, 1)
+		nodes[0].deployAsOld(testRealm)
+		time.Sleep(time.Second)
+		for _, n := range nodes {
+			n.stop()
+		}
+		upgraded := open(t, nodes[1].config)
+		time.Sleep(time.Minute)
+		old := openKnowing(t, 3, Network{}, nodes[0].config)
+		time.Sleep(time.Minute)
+		old.wantLevels(3, 0)
+		if s := must(upgraded.admin.Status(upgraded.ctx(), &perdurepb.StatusRequest{})); !strings.HasSuffix(s.LevelWaits, "upgrade or stop them: s1") {
+			t.Errorf("status says: %s", s.LevelWaits)
+		}
+	})
+}
+
 // An older gateway could not read what this one writes.
 func TestVirtualHostsOpenAfterTheRise(t *testing.T) {
 	t.Parallel()

@@ -28,6 +28,9 @@ const newestBrings = "safe defaults: a limit refuses instead of deleting, a rete
 // riseAgain is the pause after an attempt to raise the realm to the minimum level.
 const riseAgain = 500 * time.Millisecond
 
+// riseTimeout ends an attempt, so that the next one looks for old servers again.
+const riseTimeout = 2 * time.Second
+
 // Rise raises the realm to the minimum level whenever it is below it, until ctx ends.
 func (n *Node) Rise(ctx context.Context) {
 	for {
@@ -51,6 +54,8 @@ func (n *Node) riseOnce(ctx context.Context, v *catalog.View) {
 	if n.Process.ServerID() == 0 {
 		return
 	}
+	// The majority comes first. Otherwise old servers could start after the check, and commit the rise.
+	unconfirmed := n.Confirm(ctx)
 	older := n.Peers.UpWithout(ctx, cluster.MinimumLevel, n.Everyone(v))
 	before := n.older.Swap(&older)
 	if len(older) > 0 {
@@ -59,6 +64,11 @@ func (n *Node) riseOnce(ctx context.Context, v *catalog.View) {
 		}
 		return
 	}
+	if unconfirmed != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, riseTimeout)
+	defer cancel()
 	if err := n.RaiseRealm(ctx, cluster.MinimumLevel, "this version"); err != nil {
 		n.logger.Debug("the realm has not risen yet", "err", err)
 	}
