@@ -74,47 +74,99 @@ func testEpochWithoutStoresBegins(t *testing.T) {
 	}
 }
 
-// A service is absent while its cluster is formed again, and returns with a confirmed message that the cluster lacks.
-// The status says so even while the server cannot write the file, and never advises a load that would replace newer messages.
+// absence is a cluster of three that was formed again without s4. That server is down, and has a confirmed message that the cluster lacks.
+type absence struct {
+	core   *node
+	there  []*node // s2, whose data the cluster has continued with, and s3
+	absent Config
+}
+
+// newAbsence calls prepare while all servers of the cluster are down.
+func newAbsence(t *testing.T, prepare func(core *node)) *absence {
+	nodes := ofRelease(t, cluster.NewestLevel, 1, 3)
+	core, behind, wiped, absent := nodes[0], nodes[1], nodes[2], nodes[3]
+	core.apply(replace(t, testRealm, "{name: main-1, server: s1}", "{name: a, server: s2}\n      - {name: b, server: s3}\n      - {name: c, server: s4}"))
+	served(t, nodes[1:]).mustPublisher("flights").stored(1, 1, bodies("safe"))
+	time.Sleep(time.Second)
+	behind.stop()
+	served(t, nodes[2:]).mustPublisher("flights").stored(1, 1, bodies("lost"))
+	absent.stop()
+	stopAndEmpty(wiped)
+	prepare(core)
+	a := &absence{core: core, there: []*node{open(t, behind.config), open(t, wiped.config)}, absent: absent.config}
+	a.force("c")
+	served(t, a.there).mustPublisher("flights").stored(1, 1, bodies("newer"))
+	return a
+}
+
+func stopAndEmpty(n *node) {
+	n.stop()
+	if err := os.RemoveAll(n.config.Data); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (a *absence) force(missing ...string) {
+	a.core.until("the cluster is formed again", func() bool {
+		_, err := a.core.admin.ForceQuorum(a.core.ctx(), &perdurepb.ForceQuorumRequest{Cluster: "main", Missing: missing, Confirm: true})
+		return err == nil
+	})
+}
+
+const advisesRecovery = "perdure cluster recover main stores those that the cluster lacks"
+
+// The status tells of the lost message even while the server cannot write the file, and never advises a load that would replace newer messages.
 func TestStatusAdvisesToRecoverFromAnAbsentService(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		nodes := ofRelease(t, cluster.NewestLevel, 1, 3)
-		core, behind, wiped, absent := nodes[0], nodes[1], nodes[2], nodes[3]
-		core.apply(replace(t, testRealm, "{name: main-1, server: s1}", "{name: a, server: s2}\n      - {name: b, server: s3}\n      - {name: c, server: s4}"))
-		served(t, nodes[1:]).mustPublisher("flights").stored(1, 1, bodies("safe"))
-		time.Sleep(time.Second)
-		behind.stop()
-		served(t, nodes[2:]).mustPublisher("flights").stored(1, 1, bodies("lost"))
-		wiped.stop()
-		absent.stop()
-		dir := absent.config.stateDir()
-		if err := errors.Join(os.RemoveAll(wiped.config.Data), os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+		a := newAbsence(t, func(*node) {})
+		dir := a.absent.stateDir()
+		if err := errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		if err := core.realm.FormAgain(core.ctx()); err != nil { // from now on, servers save all old copies
-			t.Fatal(err)
-		}
-		there := []*node{open(t, behind.config), open(t, wiped.config)}
-		core.until("the cluster is formed again", func() bool {
-			_, err := core.admin.ForceQuorum(core.ctx(), &perdurepb.ForceQuorumRequest{Cluster: "main", Missing: []string{"c"}, Confirm: true})
-			return err == nil
-		})
-		served(t, there).mustPublisher("flights").stored(1, 1, bodies("newer"))
-		if status := there[0].warns("set-aside"); !strings.Contains(status, "has nothing to recover") {
-			t.Errorf("the cluster has continued with the data of s2, whose status is %s", status)
-		}
-
-		absent = open(t, absent.config)
-		absent.warns("cannot set the copy aside")
+		returned := open(t, a.absent)
+		returned.warns("cannot set the copy aside")
 		if err := os.Remove(dir); err != nil {
 			t.Fatal(err)
 		}
-		status := absent.warns("perdure cluster recover main stores those that the cluster lacks")
-		for _, wrong := range []string{"cluster load", "promotion has lost", "cannot set the copy aside"} {
+		status := returned.warns(advisesRecovery)
+		for _, wrong := range []string{"cluster load", "promotion has lost"} {
 			if strings.Contains(status, wrong) {
 				t.Errorf("the status says %q: %s", wrong, status)
 			}
+		}
+		returned.until("it keeps no copy", func() bool { return len(returned.repair.KeptCopies()) == 0 })
+	})
+}
+
+// In a realm that was formed again, servers save all old copies. The one that the cluster has continued with is no loss.
+func TestSourceOfAnEpochHasNothingToRecover(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		a := newAbsence(t, func(core *node) {
+			if err := core.realm.FormAgain(core.ctx()); err != nil {
+				t.Fatal(err)
+			}
+		})
+		if status := a.there[0].warns("set-aside"); !strings.Contains(status, "has nothing to recover") {
+			t.Errorf("the status of s2 is %s", status)
+		}
+	})
+}
+
+// The absent server returns to a cluster without a leader, and is there when that is formed once more.
+func TestAbsentCopyOutlastsASecondForming(t *testing.T) {
+	t.Parallel()
+	testnet.Bubble(t, func(t *testing.T) {
+		a := newAbsence(t, func(*node) {})
+		time.Sleep(5 * time.Second)
+		stopAndEmpty(a.there[1])
+		time.Sleep(10 * time.Second)
+		open(t, a.there[1].config)
+		returned := open(t, a.absent)
+		a.force()
+		if status := returned.warns(advisesRecovery); !strings.Contains(status, "keeps 2 old messages") {
+			t.Errorf("the status of s4 is %s", status)
 		}
 	})
 }

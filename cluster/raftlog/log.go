@@ -121,6 +121,15 @@ func (l *Log) FenceAsPast(e *cluster.PastError) error {
 // Astray reports whether the copy was fenced with [cluster.PastError.Astray].
 func (l *Log) Astray() bool { return strings.HasPrefix(l.forgotten(), astray) }
 
+// absent is the reason that FenceAsAbsent records.
+const absent = "its group was formed again without it"
+
+// FenceAsAbsent records, durably, that the group has continued without this copy. That replaces another reason.
+func (l *Log) FenceAsAbsent() error { return l.refence(l.forgotten(), absent) }
+
+// Absent reports whether FenceAsAbsent was called.
+func (l *Log) Absent() bool { return l.forgotten() == absent }
+
 func (l *Log) fence(why string) error { return l.refence("", why) }
 
 // refence replaces the reason of the fence, if it is was.

@@ -35,7 +35,7 @@ const (
 	Behind                // the messages behind a damaged entry; Number is that entry, and ID the replica
 )
 
-// Way is how an operator gets the messages of a file back. No way replaces the messages that a store has.
+// Way is how an operator gets the messages of a file back. No way replaces the content of a store.
 type Way int
 
 // The ways.

@@ -329,7 +329,12 @@ func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, s
 func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Service) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
-		if c.Epoch == 0 || c.StateHash != "" || !h.Running() {
+		if c.Epoch == 0 {
+			continue
+		}
+		due := c.StateHash == "" && h.Running()
+		mayBeAbsent := h.Late && rp.KeepsOutdated(c)
+		if !due && !mayBeAbsent {
 			continue
 		}
 		if !rp.saving.Begin(c.ID) {
@@ -343,7 +348,12 @@ func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list [
 				}
 			}
 		}
-		if len(old) == 0 {
+		for _, l := range old {
+			if err := rp.recordAbsence(l); err != nil {
+				rp.Process.Logger.Warn("an old copy is not marked yet as one that may have lost messages", "cluster", c.Name, "service", h.Name, "err", err)
+			}
+		}
+		if !due || len(old) == 0 {
 			rp.saving.End(c.ID)
 			continue
 		}
@@ -388,7 +398,7 @@ func (rp *Repairer) outdated(d realm.Durability, c *catalog.ClusterView) []uint6
 	})
 }
 
-// leftBehind returns the log of a copy without which the present epoch began, or that has gone astray. It returns nil for any other copy.
+// leftBehind returns the log of a copy without which an epoch began, or that has gone astray. It returns nil for any other copy.
 // A copy that the present group has filled is not such a copy. A change of the durability replaces it, and loses nothing.
 func (rp *Repairer) leftBehind(l leftover) (*raftlog.Log, error) {
 	if l.successor == nil {
@@ -402,16 +412,32 @@ func (rp *Repairer) leftBehind(l leftover) (*raftlog.Log, error) {
 		return nil, err
 	}
 	absent := l.successor.Late && !cluster.AssignedIn(log.Copy().ReplicaID, l.cluster.Epoch)
-	if !absent && !log.Astray() {
-		return nil, nil
+	if absent || log.Absent() || log.Astray() {
+		return log, nil
 	}
-	return log, nil
+	return nil, nil
+}
+
+// wasReader reports whether a copy that was left behind is of a read replica that was there. No group begins with a read replica.
+func wasReader(l leftover, log *raftlog.Log) bool { return l.successor.Reader.Load() && log.GaveUp() }
+
+// recordAbsence marks a copy that was left behind. The realm knows only who was absent when the present epoch began.
+// Without the mark, the server would delete the copy unsaved if the cluster is formed once more before the file is written.
+func (rp *Repairer) recordAbsence(l leftover) error {
+	log, err := rp.leftBehind(l)
+	if err != nil || log == nil {
+		return err
+	}
+	if log.Absent() || log.Astray() || wasReader(l, log) {
+		return nil
+	}
+	return log.FenceAsAbsent()
 }
 
 // saveLeftBehind sets the state of such a copy aside, because it may have messages that the cluster has lost.
 func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog.Log) error {
-	if l.successor.Reader.Load() && log.GaveUp() {
-		return nil // a read replica is never there when a group begins, so this one was not missing
+	if wasReader(l, log) {
+		return nil
 	}
 	c, old := l.cluster, *l.successor
 	old.Durability, old.Copy, old.Replica = l.durability, l.copy, log.Copy().ReplicaID

@@ -67,11 +67,19 @@ type savedStore struct {
 	statefile.StoreSummary
 }
 
+// logTerm returns the term with which the log of a state has ended. The file of an absent service has the next one: see cluster.TermAlone.
+func (s *savedState) logTerm() uint64 {
+	if states.ParseName(s.File).Kind == states.Absent {
+		return max(s.Manifest.Term, 1) - 1
+	}
+	return s.Manifest.Term
+}
+
 // follows reports whether s is more advanced than another state of the same store and epoch. The last id comes before the
 // index, because that also counts the entries which a replica has added while it ran alone to save its state.
 func (s savedStore) follows(o savedStore) bool {
 	return cmp.Or(
-		cmp.Compare(s.Manifest.Term, o.Manifest.Term),
+		cmp.Compare(s.logTerm(), o.logTerm()),
 		cmp.Compare(s.Manifest.Revision, o.Manifest.Revision), // the store may have been created again
 		cmp.Compare(s.LastID, o.LastID),
 		cmp.Compare(s.Manifest.Applied, o.Manifest.Applied),

@@ -28,6 +28,10 @@ func TestPlanLost(t *testing.T) {
 	}{
 		{"the longest log", []savedState{state("a", "m", 1, 8, 3), state("b", "m", 1, 9, 4)}, promoted, "b 0:3 0:4"},
 		{"a shorter log has grown while it was saved", []savedState{state("a", "m", 1, 11, 3), state("b", "m", 1, 9, 4)}, promoted, "b 0:3 0:4"},
+		{
+			"the shorter log is of an absent service", []savedState{state("m.a.before-epoch-1.state.set-aside", "m", 2, 9, 3), state("b", "m", 1, 9, 4)},
+			promoted, "b 0:3 0:4",
+		},
 		{"a deposed leader has the longest log", []savedState{state("a", "m", 1, 9, 5), state("b", "m", 2, 8, 3)}, promoted, "b 0:3"},
 		{"nothing is lost", []savedState{state("a", "m", 1, 9, 2)}, promoted, ""},
 		{"the store was created again", []savedState{state("a", "m", 1, 9, 2)}, nil, "a 0:1 0:2"},

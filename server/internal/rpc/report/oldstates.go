@@ -147,4 +147,5 @@ func (rep *Reporter) waysBack(part string, f states.OldState) (kind, text string
 	return kind, text + "perdure cluster discard " + name + " deletes the file"
 }
 
-const byImport = "for each store, perdure state export --store prints them, and perdure store import stores the lines that you give it, also those that the store has had; "
+const byImport = "for each store, perdure state export --store prints them, and perdure store import publishes the lines that you give it, " +
+	"so leave out those that the store has had, and those whose keys have changed since; "
