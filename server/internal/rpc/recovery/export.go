@@ -127,6 +127,12 @@ func (x *export) run(ctx context.Context) error {
 	if err := x.sendLeftOut(); err != nil {
 		return err
 	}
+	for _, k := range saved {
+		if k.hasLaterIDs(x.savedStores) {
+			x.note("file %s on server %s ends with messages of an earlier leader, which were probably never confirmed; "+
+				"they are left out, so look at them with perdure state export before you discard the file", k.File, k.server)
+		}
+	}
 	last := &perdurepb.SiteLostResponse{Notes: x.notes}
 	if x.unsure > 0 {
 		last.Warnings = []string{fmt.Sprintf("the maps do not remember whether the keys of %s were deleted since the promotion, so these are left out; "+

@@ -27,6 +27,9 @@ func (x *export) mark(ctx context.Context, saved []savedState, certain bool) err
 		if !certain || !x.selects(&k) || !k.whole || states.ParseName(k.File).Recovered || slices.ContainsFunc(k.Manifest.Stores, left) {
 			continue
 		}
+		if k.hasLaterIDs(x.savedStores) {
+			continue
+		}
 		asking, cancel := context.WithTimeout(ctx, peers.AskTimeout)
 		_, err := markRecoveredCall.Ask(asking, x.Peers, k.serverID, k.File)
 		cancel()

@@ -86,6 +86,23 @@ func (s savedStore) follows(o savedStore) bool {
 	) > 0
 }
 
+// hasLaterIDs reports whether the state of an absent service has ids beyond the chosen state of the same epoch, which has a higher term.
+// Those were never confirmed, unless release 0.6 wrote the chosen file: its term also rose with each vote.
+func (s *savedState) hasLaterIDs(chosen map[string][]savedStore) bool {
+	if states.ParseName(s.File).Kind != states.Absent {
+		return false
+	}
+	for _, st := range s.Manifest.Stores {
+		for _, other := range chosen[st.Name] {
+			same := other.Epoch == st.Epoch && other.Manifest.Cluster == s.Manifest.Cluster
+			if same && other.LastID < st.LastID {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // chooseSources returns the states that must be read, the oldest first. present has the forks of each store that is asked
 // for, and none for a store that the realm lacks.
 func chooseSources(saved []savedState, present map[string][]store.Fork) (plan []*lostSource) {

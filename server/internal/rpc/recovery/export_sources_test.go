@@ -62,3 +62,17 @@ func TestPlanLost(t *testing.T) {
 		}
 	}
 }
+
+func TestPassedOverStateWithLaterIDs(t *testing.T) {
+	state := func(service string, term uint64, last message.ID) savedState {
+		return savedState{SiteState: states.SiteState{File: "m." + service + ".before-epoch-1.state.set-aside", Manifest: &statefile.Manifest{
+			Cluster: "m", Term: term, Summary: statefile.Summary{Stores: []statefile.StoreSummary{{Name: "s", LastID: last}}},
+		}}}
+	}
+	saved := []savedState{state("chosen", 3, 4), state("shorter", 2, 3), state("longer", 2, 5)}
+	for i, want := range []bool{false, false, true} {
+		if got := saved[i].hasLaterIDs(mostAdvanced(saved)); got != want {
+			t.Errorf("%s: %v", saved[i].File, got)
+		}
+	}
+}
