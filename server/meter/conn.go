@@ -244,6 +244,18 @@ func (c *Conn) halted() (since time.Time, ok bool) {
 	return since, false
 }
 
+// unfinishedBytes returns how much the server has read of requests that are not whole yet.
+func (c *Conn) unfinishedBytes() (bytes int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range c.open {
+		if _, ok := call.unfinished(); ok {
+			bytes += call.in.held
+		}
+	}
+	return bytes
+}
+
 // handled returns the bytes of large requests that handlers have, and will give back by themselves.
 // A request that the connection is reading in its turn counts with a usual size.
 func (c *Conn) handled() (bytes int) {

@@ -169,3 +169,34 @@ func TestClientIsNotStalledWhenItsPauseEnds(t *testing.T) {
 		}
 	})
 }
+
+// Each client sends parts of ever more requests, as fast as the server reads, and finishes none.
+func TestInterleavedRequestsDoNotPileUp(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const limit, clients, calls = Limit / 2, 20, 20
+		m := New(limit, slog.New(slog.DiscardHandler))
+		defer m.Close()
+		done := make(chan int64)
+		for range clients {
+			c, _ := newConn(t, m)
+			go func() {
+				var peak int64
+				for stream := uint32(1); stream <= calls && !isClosed(c); stream++ {
+					c.handle(stream).Await()
+					for range 4 {
+						c.data(stream, 1<<20)
+						peak = max(peak, m.Held())
+					}
+				}
+				done <- peak
+			}()
+		}
+		var peak int64
+		for range clients {
+			peak = max(peak, <-done)
+		}
+		if peak > 2*limit+2*largest {
+			t.Errorf("the server has held %d MiB", peak>>20)
+		}
+	})
+}

@@ -153,6 +153,7 @@ func (m *Meter) sweep() {
 			c.setSpare(0)
 			c.mu.Unlock()
 		}
+		m.endInterleaved(conns)
 		if short() && !m.relieve(conns, time.Now()) {
 			m.advance(conns)
 		}
@@ -237,6 +238,21 @@ func (m *Meter) relieve(conns []*Conn, now time.Time) bool {
 			"address", d.conn.RemoteAddr().String(), "bytes", d.held, "waited", now.Sub(d.since).Round(time.Millisecond))
 	}
 	return len(all) > 0
+}
+
+// endInterleaved ends the connections that have sent parts of many large requests, while clients hold more than twice the limit.
+// Such a client may use up each turn without finishing a request. It never counts as stalled, because it is the server that pauses.
+func (m *Meter) endInterleaved(conns []*Conn) {
+	for _, c := range conns {
+		if m.held.Load() <= 2*m.limit {
+			return
+		}
+		if bytes := c.unfinishedBytes(); bytes >= largest {
+			c.disconnect()
+			m.logger.Warn("ended a connection: clients hold too much memory, and this one has begun many large requests without finishing them",
+				"address", c.Conn.RemoteAddr().String(), "bytes", bytes)
+		}
+	}
 }
 
 // advance lets the connection continue that has waited longest to read the rest of a request.
