@@ -117,7 +117,7 @@ greedy: ## what one greedy client with 10,000 connections costs the others; then
 	go build -o $(GREEDY) ./cmd/perdure
 	go test -tags integration ./integration/greedy -run 'GreedyClient|KeepsItsRate' -v -count 1 -timeout 30m -program $(GREEDY) -connections 10000 -lasting 10s -flat-out; status=$$?; rm -f $(GREEDY); exit $$status
 
-guards: ## every route under every misuse at a server with 1 GiB: each kind, and then all kinds at once, with three times the requests of CI; ARGS=
+guards: ## every route under every misuse at a server with 1 GiB: each kind, and then all kinds at once, with three times the requests of CI; needs TMPDIR on a disk; ARGS=
 	go test -tags integration ./integration/greedy -run TestGuards -v -count 1 -timeout 1h -times 3 -stay 5s -mixed $(ARGS)
 
 backlogs: ## servers under a memory cap: each kind of backlog, every call with a body, broadcasts, 2,000 idle workers, and 5,000,000 automatic keys; needs the right to make control groups, and TMPDIR on a disk

@@ -245,15 +245,9 @@ func (l *line) connect() (_ *http.ClientConn, err error) {
 // dial connects from the user's own loopback address. The end of the crowd closes the socket.
 func (l *line) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, byte(2+slices.Index(everyone, l.user)))}}
-	if l.slowSocket || l.window > 0 && !l.http2 {
-		// With the large segments of loopback, the kernel would take whole answers from the server.
-		d.Control = func(_, _ string, socket syscall.RawConn) (err error) {
-			closed := socket.Control(func(fd uintptr) {
-				err = cmp.Or(syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1400),
-					syscall.SetsockoptInt(int(fd), syscall.SOL_SOCKET, syscall.SO_RCVBUF, 16<<10))
-			})
-			return cmp.Or(closed, err)
-		}
+	d.Control = func(_, _ string, socket syscall.RawConn) (err error) {
+		closed := socket.Control(func(fd uintptr) { err = l.setUpSocket(int(fd)) })
+		return cmp.Or(closed, err)
 	}
 	conn, err := d.DialContext(ctx, network, address)
 	if err != nil {
@@ -268,6 +262,26 @@ func (l *line) dial(ctx context.Context, network, address string) (net.Conn, err
 		return slowConn{conn, l.ctx}, nil
 	}
 	return conn, nil
+}
+
+// bystandersFiles is how many open files the misuses leave to the bystander, which runs in the same process.
+const bystandersFiles = 200
+
+// setUpSocket may refuse a new socket. The kernel gives it the lowest free number, so that number tells how many files are open.
+func (l *line) setUpSocket(fd int) error {
+	var files syscall.Rlimit
+	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &files); err != nil {
+		return err
+	}
+	if uint64(fd)+bystandersFiles >= files.Cur {
+		return syscall.EMFILE
+	}
+	if l.slowSocket || l.window > 0 && !l.http2 {
+		// With the large segments of loopback, the kernel would take whole answers from the server.
+		return cmp.Or(syscall.SetsockoptInt(fd, syscall.IPPROTO_TCP, syscall.TCP_MAXSEG, 1400),
+			syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_RCVBUF, 16<<10))
+	}
+	return nil
 }
 
 // markedConn adds the mark of the lean transport to the first write of package http, which has the preface and the settings.
