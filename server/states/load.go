@@ -299,7 +299,8 @@ func (l *loading) fit(m *store.Machine) error {
 	for i, name := range l.names {
 		to, _ := m.StoreByName(name) // assign has checked that it exists
 		if l.replace = l.replace || !to.Untouched(); l.replace && !l.open.GetReplace() {
-			return fault.Newf(perdurepb.Reason_REASON_NOT_EMPTY, "store %q of cluster %s has been used; --replace deletes its messages, and puts the saved one in its place", name, l.t.Cluster.Name)
+			return fault.Newf(perdurepb.Reason_REASON_NOT_EMPTY,
+				"store %q of cluster %s has been used; --replace deletes its messages, and puts the saved one in its place", name, l.t.Cluster.Name)
 		}
 		for _, saved := range durables[uint32(i)] {
 			if why := to.Misfit(saved, max(m.Level(), store.Level(l.manifest.Level))); why != "" {

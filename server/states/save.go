@@ -150,7 +150,8 @@ func (v *saving) run(ctx context.Context) (*perdurepb.StateSaved, error) {
 
 // write writes an image into the file, or to the client.
 func (v *saving) write(image *service.Image) (*perdurepb.StateSaved, error) {
-	about := statefile.Manifest{Cluster: v.t.Cluster.Name, Epoch: uint64(v.t.Cluster.Epoch), Term: v.t.Term, Definition: v.s.definition(v.t.Cluster, image.Machine())}
+	about := statefile.Manifest{Cluster: v.t.Cluster.Name, Epoch: uint64(v.t.Cluster.Epoch), Definition: v.s.definition(v.t.Cluster, image.Machine())}
+	about.Term = v.t.Term
 	at := v.t.Ending
 	if image.Machine().Level() >= store.LevelSteady {
 		own := v.s.place(v.t.Cluster)

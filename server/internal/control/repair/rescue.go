@@ -460,7 +460,9 @@ func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog
 	}); err != nil {
 		return err
 	}
-	rp.Process.Logger.Warn("the cluster was formed again without the data of this service; its state is set aside, and may have messages that the cluster has lost", "cluster", c.Name, "service", l.service, "file", file)
+	rp.Process.Logger.Warn("the cluster was formed again without the data of this service; "+
+		"its state is set aside, and may have messages that the cluster has lost",
+		"cluster", c.Name, "service", l.service, "file", file)
 	return nil
 }
 
