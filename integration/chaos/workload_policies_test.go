@@ -105,7 +105,11 @@ func (b ruledBook) audit(a *audit) {
 				a.err = cmp.Or(a.err, err)
 				return
 			}
-			for _, m := range a.browse(virtualStore, client.OfDurable(d.Name)) {
+			list, err := browse(a.ctx, a.c, virtualStore, client.OfDurable(d.Name))
+			if !errors.Is(err, client.ErrNoSuchDurable) { // a server deletes a dead-letter buffer whose letters have all moved on
+				a.err = cmp.Or(a.err, err)
+			}
+			for _, m := range list {
 				visit(m.body)
 			}
 		}
