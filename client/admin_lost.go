@@ -45,7 +45,7 @@ type LostTarget struct {
 type LeftOut struct {
 	Store    string `json:"store"`
 	Target   string `json:"target"` // such as "durable audit"
-	Why      string `json:"why"`    // full, missing, expired, temporary or given-up
+	Why      string `json:"why"`    // missing, expired, temporary or given-up
 	Messages uint64 `json:"messages"`
 }
 
@@ -72,7 +72,7 @@ type LostMessage struct {
 	Former message.ID
 	// Unretained says that retention is not to get the message.
 	Unretained bool
-	// Letters has LostTarget.Letters for some Durables. The dead letters of other queues need room in all queues.
+	// Letters has LostTarget.Letters for some Durables. The dead letters of other queues may reach all queues.
 	Letters map[string][]string
 	// Successors has the present names of some Durables.
 	Successors map[string]string
@@ -89,7 +89,7 @@ type LostMessage struct {
 type LostReport struct {
 	Warnings []string  // why messages may be missing
 	Notes    []string  // what else an operator should know
-	LeftOut  []LeftOut // the messages include those for full and missing targets
+	LeftOut  []LeftOut // the messages include those for missing targets
 }
 
 // LostMessages calls each for the messages and deletions that a promotion has lost, and that their stores still lack. The old
@@ -246,9 +246,10 @@ type Recovered struct {
 	Missing []string   `json:"missing,omitempty"`
 	FirstID message.ID `json:"first_id"` // of the stored messages
 	LastID  message.ID `json:"last_id"`
-	// NoRoom counts the messages that wait for room in the targets that Full names. Only a [Recovery] sets both.
+	// NoRoom counts the messages that the targets in Full have refused, for the Causes. Only a [Recovery] sets the three.
 	NoRoom int      `json:"no_room,omitempty"`
 	Full   []string `json:"full,omitempty"`
+	Causes []string `json:"causes,omitempty"`
 	// Expired counts the messages that a durable has not got, because they have expired there.
 	Expired int `json:"-"`
 }
@@ -260,12 +261,13 @@ func (r *Recovered) Add(later *Recovered) {
 	r.Missing = slices.Compact(slices.Sorted(slices.Values(append(r.Missing, later.Missing...))))
 	r.NoRoom, r.Expired = r.NoRoom+later.NoRoom, r.Expired+later.Expired
 	r.Full = slices.Compact(slices.Sorted(slices.Values(append(r.Full, later.Full...))))
+	r.Causes = slices.Compact(slices.Sorted(slices.Values(append(r.Causes, later.Causes...))))
 }
 
 func recoveredOf(r *perdurepb.RecoverMessagesResponse) *Recovered {
 	return &Recovered{
 		Stored: int(r.Stored), Deleted: int(r.Deleted), Unwanted: int(r.Unwanted), Missing: r.Missing, FirstID: message.ID(r.FirstId), LastID: message.ID(r.LastId),
-		NoRoom: int(r.NoRoom), Full: slices.Concat(r.Full, r.Refusing), Expired: int(r.Expired),
+		NoRoom: int(r.NoRoom), Full: slices.Concat(r.Full, r.Refusing), Causes: r.Causes, Expired: int(r.Expired),
 	}
 }
 
@@ -276,20 +278,40 @@ func recoveredOf(r *perdurepb.RecoverMessagesResponse) *Recovered {
 //
 // It discards no message. It waits for room as long as it retries, and then the error is ErrStoreFull. A [Recovery] continues instead.
 func (a *Admin) RecoverMessages(ctx context.Context, store string, lost []*LostMessage) (*Recovered, error) {
-	all := &Recovered{}
+	r := &Recovery{Store: store}
+	return &r.Recovered, a.recover(ctx, r, lost, false)
+}
+
+// Recovery gives one store its lost messages, in several calls of [Admin.Recover]. A target that has refused a message gets none of the
+// later ones, so the next Recovery brings them in their order. One goroutine owns it.
+type Recovery struct {
+	Store string
+	Recovered
+}
+
+// Recover is RecoverMessages, but it counts the refused messages in r, and continues with the other targets.
+func (a *Admin) Recover(ctx context.Context, r *Recovery, lost []*LostMessage) error {
+	if len(lost) == 0 {
+		return nil
+	}
+	return a.recover(ctx, r, lost, true)
+}
+
+func (a *Admin) recover(ctx context.Context, r *Recovery, lost []*LostMessage, countRefused bool) error {
 	for first := true; first || len(lost) > 0; first = false {
-		request, err := recoverRequest(store, lost)
+		request, err := recoverRequest(r.Store, lost)
 		if err != nil {
-			return all, err
+			return err
 		}
-		r, err := ask(ctx, a.c.router, "recover messages", repeats, rpc(perdurepb.AdminClient.RecoverMessages, request))
+		request.CountFull, request.Full = countRefused, r.Full
+		got, err := ask(ctx, a.c.router, "recover messages", repeats, rpc(perdurepb.AdminClient.RecoverMessages, request))
 		if err != nil {
-			return all, err
+			return err
 		}
-		all.Add(recoveredOf(r))
+		r.Add(recoveredOf(got))
 		lost = lost[len(request.Messages)+len(request.Deletions):]
 	}
-	return all, nil
+	return nil
 }
 
 // recoverRequest returns a request with the first of some messages, and as many others as fit.

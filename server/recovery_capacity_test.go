@@ -5,7 +5,6 @@ package server
 import (
 	"context"
 	"errors"
-	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -47,7 +46,7 @@ func TestWayBackKeepsWhatRetentionHas(t *testing.T) {
 		w.pub("work", "a", "b")
 		w.ack("work", "d", 2)
 		w.cut(nil)
-		w.adds(w.plans(ofMain, "full retention 1"))
+		w.refuses(w.plans(ofMain, ""), "retention 1", "retention of store work is full")
 		w.ack("work", "d", 2)
 		w.lists(mainWithout("retention"), "")
 		w.has("work", "a b 1")
@@ -67,7 +66,7 @@ func TestWayBackKeepsWhatAFullStoreRetains(t *testing.T) {
 		w.lose("west")
 		w.pub("work", "a", "b")
 		w.cut(nil)
-		w.adds(w.plans(ofMain, "full the store 1"))
+		w.refuses(w.plans(ofMain, ""), "the store 1", "store work is full; raise its limit")
 		w.has("work", "a b 1")
 		w.redefine("message_limit: 3", "message_limit: 4")
 		w.adds(w.plans(ofMain, ""))
@@ -86,15 +85,13 @@ func TestWayBackKeepsNewerDeadLetters(t *testing.T) {
 		w.pub("work", "a")
 		w.cut(nil)
 		time.Sleep(45 * time.Second)
-		for _, l := range w.plans(ofMain, "full the dead-letter target of durable retry 2") {
-			w.adds([]*client.LostMessage{l}) // each call must count the letters of the last
-		}
-		w.has("failed", "a 1", client.OfDurable("parked"))
+		w.refuses(w.plans(ofMain, ""), "the dead-letter target of durable retry 3", "durable parked of store failed discards")
+		w.has("failed", "a", client.OfDurable("parked"))
 		w.has("work", "", client.OfDurable("retry"))
 		w.has("work", "a 1 2 3", client.OfDurable("all"))
-		w.ack("failed", "parked", 2)
+		w.redefine("message_limit: 2, discard: oldest", "message_limit: 4, discard: refuse")
 		w.adds(w.plans(ofMain, ""))
-		w.has("failed", "2 3", client.OfDurable("parked"))
+		w.has("failed", "a 1 2 3", client.OfDurable("parked"))
 		w.has("work", "a 1 2 3")
 		w.lists(ofMain, "")
 	})
@@ -121,7 +118,7 @@ func TestWayBackDeletesWhatAnExpiredValueHadReplaced(t *testing.T) {
 	})
 }
 
-// A publish is always on its way to the standby site. Level 2 is then never sure of the room in wide.
+// A publish is always on its way to the standby site. That must not keep messages from wide.
 func TestWayBackBesideSteadyPublishers(t *testing.T) {
 	withStandby(t, "sync", `{name: work, endpoint: true, durables: [{name: wide, type: standard, message_limit: 1000000, discard: oldest},
         {name: free, type: standard, matcher: {n: 1}}]}`, func(t *testing.T, w *wayBack) {
@@ -164,12 +161,9 @@ func TestWayBackWaitsForMemory(t *testing.T) {
 		w.pub("work", "1")
 		w.lose("west")
 		w.cut(nil)
-		w.plans(ofMain, "")
+		lost := w.plans(ofMain, "")
 		h.set(99)
-		lost := w.plans(ofMain, "full the store 1")
-		if _, notes := w.lists(ofMain, "work:1[all few]"); !strings.Contains(notes, "short of memory") {
-			t.Errorf("the notes are %q", notes)
-		}
+		time.Sleep(3 * time.Second)
 		if err := w.c.Admin().Recover(t.Context(), &client.Recovery{Store: "work"}, lost); !errors.Is(err, client.ErrStoreFull) {
 			t.Errorf("without memory: %v", err)
 		}
@@ -207,28 +201,13 @@ func TestWayBackExplainsFullRetention(t *testing.T) {
 	withStandby(t, "async", "{name: work, retention: {messages: 1}, "+withDurable, func(t *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		w.pub("work", "a")
-		lost := w.plans(ofMain, "full retention 1")
+		lost := w.plans(ofMain, "")
 		if _, err := w.c.Admin().RecoverMessages(t.Context(), "work", lost); !errors.Is(err, client.ErrStoreFull) {
 			t.Errorf("at a full retention: %v", err)
 		}
 		w.redefine("messages: 1", "messages: 2")
 		w.recovers(lost)
 		w.has("work", "a 1", client.OfDurable("d"))
-	})
-}
-
-func TestWayBackDoesNotWaitForAStoreThatRetains(t *testing.T) {
-	withStandby(t, "async", "{name: work, message_limit: 1, retention: {time: 1h}, "+withDurable, func(t *testing.T, w *wayBack) {
-		w.cutsHistory()
-		w.losesUncrossed(func() { w.pub("work", "1") })
-		w.pub("work", "a")
-		w.ack("work", "d", 1)
-		lost := w.plans(ofMain, "full the store 1")
-		w.advises(ofMain, "raise its limit for the recovery")
-		r := &client.Recovery{Store: "work", Patience: time.Hour} // outlasts the context
-		if err := w.c.Admin().Recover(w.ctx(), r, lost); err != nil || r.NoRoom != 1 {
-			t.Errorf("recovered %+v: %v", r, err)
-		}
 	})
 }
 

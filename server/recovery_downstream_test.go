@@ -10,11 +10,7 @@ import (
 	"github.com/perdure/perdure/message"
 )
 
-const (
-	behindEnd = "full the stores behind a link to end "
-	behindHub = "full the stores behind a link to hub "
-	toEnd     = "links: [{name: up, from: [work, more], to: end}]\n"
-)
+const toEnd = "links: [{name: up, from: [work, more], to: end}]\n"
 
 func behindLinks(t *testing.T, end, links string, test func(*testing.T, *wayBack)) {
 	withStandby(t, "async", "{name: more, endpoint: true}, {name: work, "+withDurable, func(t *testing.T, w *wayBack) {
@@ -37,19 +33,10 @@ func (w *wayBack) losesUncrossed(publish func()) {
 	w.start("e1")
 }
 
-// addsEach recovers each message in a run of its own, so only the stores know what the earlier ones take.
+// addsEach recovers each message in a run of its own.
 func (w *wayBack) addsEach(lost []*client.LostMessage) {
 	for _, l := range lost {
 		w.check(w.c.Admin().Recover(w.ctx(), &client.Recovery{Store: l.Store}, []*client.LostMessage{l}))
-	}
-}
-
-// advises demands a text in the notes of a plan.
-func (w *wayBack) advises(q client.LostQuery, want string) {
-	w.node.t.Helper()
-	report := must(w.c.Admin().LostMessages(w.ctx(), q, func(*client.LostMessage) error { return nil }))
-	if !strings.Contains(strings.Join(report.Notes, "\n"), want) {
-		w.node.t.Errorf("the notes %q lack %q", report.Notes, want)
 	}
 }
 
@@ -60,12 +47,11 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 			behindLinks(t, limitedWork, links, func(_ *testing.T, w *wayBack) {
 				w.losesUncrossed(func() { w.pub("work", "1", "2", "3", "4") })
 				w.pub("end", "a")
-				lost := w.plans(ofMain, "full the stores behind a link to "+name+" 2")
-				w.advises(ofMain, "durable few of store end is full")
-				w.addsEach(lost)
-				w.has("end", "a 1 2", client.OfDurable("few"))
+				lost := w.plans(ofMain, "")
+				w.refuses(lost, "a link to "+name+" 4", "--store work --without "+name)
+				w.has("end", "a")
 				w.has("work", "1 2 3 4")
-				w.ack("end", "few", 3)
+				w.redefine("message_limit: 3, discard: oldest", "message_limit: 5, discard: refuse")
 				w.adds(w.plans(ofMain, ""))
 				w.adds(lost)
 				w.has("end", "a 1 2 3 4")
@@ -76,82 +62,44 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 	}
 }
 
-func TestWayBackSharesRoomAmongSources(t *testing.T) {
-	behindLinks(t, limitedWork, toEnd, func(_ *testing.T, w *wayBack) {
-		w.losesUncrossed(func() {
-			w.pub("more", "1")
-			w.pub("work", "2", "3")
+// Each of these stores has room, but could drop the lost message when it arrives.
+func TestWayBackRefusesLinksToAllThatDiscards(t *testing.T) {
+	t.Parallel()
+	const relay = "links: [{name: up, from: work, to: end}, {name: on, from: end, to: hub, relay: true, message_limit: 9, discard: oldest}]\n"
+	for name, c := range map[string]struct{ end, links, cause string }{
+		"bytes":     {"durables: [{name: small, type: standard, byte_limit: 4KiB, discard: newest}]", toEnd, "durable small of store end"},
+		"retention": {"retention: {messages: 9}", toEnd, "retention of store end"},
+		"store":     {"message_limit: 9, retention: {time: 1h, discard: oldest}", toEnd, "retention of store end"},
+		"relay":     {"retention: {time: 1h}", relay, "a link to hub of store end"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			behindLinks(t, c.end, c.links, func(_ *testing.T, w *wayBack) {
+				w.losesUncrossed(func() { w.pub("work", "1") })
+				w.refuses(w.plans(ofMain, ""), "a link to end 1", c.cause+" discards")
+				w.has("work", "1")
+				w.has("end", "")
+			})
 		})
-		w.pub("end", "a")
-		w.addsEach(w.plans(ofMain, behindEnd+"1"))
-		w.hasOnce("end", "1 2 a")
-	})
+	}
 }
 
-// The refusing durable gate keeps recovered messages in the hub. They take room in few, also from its own lost message.
-func TestWayBackCountsBacklogsOfLinks(t *testing.T) {
-	const end = "durables: [{name: few, type: standard, message_limit: 3, discard: oldest}, {name: gate, type: standard, message_limit: 1, discard: refuse}]"
-	behindLinks(t, end, viaHub, func(_ *testing.T, w *wayBack) {
-		w.losesUncrossed(func() { w.pub("work", "1", "2", "3") })
-		w.pub("end", "a")
-		w.addsEach(w.plans(ofMain, behindHub+"1"))
-		w.advises(ofMain, "keeps room for 2 messages")
-		w.addsEach([]*client.LostMessage{{Store: "end", ID: 99, Durables: []string{"few"}, Message: &message.Message{Body: []byte("own")}}})
-		w.ack("end", "gate", 3)
-		w.has("end", "a 1 2", client.OfDurable("few"))
-	})
-}
-
-func TestWayBackKnowsMatchersAndBytesBehindLinks(t *testing.T) {
-	const end = "durables: [{name: other, type: standard, message_limit: 1, discard: oldest, matcher: {n: 1}}, " +
-		"{name: small, type: standard, byte_limit: 4KiB, discard: oldest}]"
-	behindLinks(t, end, toEnd, func(_ *testing.T, w *wayBack) {
-		w.losesUncrossed(func() {
-			for _, text := range []string{"1", "2", "3"} {
-				m := &message.Message{Body: []byte(text)}
-				m.SetString("padding", strings.Repeat("x", 1500))
-				must(w.c.Publish(w.ctx(), "work", m))
-			}
-		})
-		w.pub("end", "a")
-		w.adds(w.plans(ofMain, behindEnd+"1"))
-		w.has("end", "a 1 2")
-	})
-}
-
-func TestWayBackKeepsWhatIsRetainedBehindLinks(t *testing.T) {
-	behindLinks(t, "message_limit: 2, retention: {time: 1h, discard: oldest}", toEnd, func(_ *testing.T, w *wayBack) {
-		w.losesUncrossed(func() { w.pub("work", "1", "2") })
-		w.pub("end", "a")
-		w.adds(w.plans(ofMain, behindEnd+"1"))
-		w.has("end", "a 1")
-	})
-}
-
-// The store hub has no limit, so its link gets the message in any case.
-func TestWayBackWaitsForAPausedLink(t *testing.T) {
+// The store hub has no limit, so its link gets the message. A paused link takes it too.
+func TestWayBackRefusesOnlyOneOfTwoLinks(t *testing.T) {
 	behindLinks(t, limitedWork, "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack) {
 		w.losesUncrossed(func() { w.pub("work", "1") })
 		must(w.c.Admin().PauseLink(w.ctx(), "up"))
-		w.has("end", "")
-		w.adds(w.plans(ofMain, behindEnd+"1"))
-		w.advises(ofMain, "resume the link")
-		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
-		w.has("end", "")
-		w.adds(w.plans(ofMain, ""))
-		w.has("end", "1")
+		w.refuses(w.plans(ofMain, ""), "a link to end 1", "durable few of store end")
+		w.lists(ofMain, "work:1[end]")
 	})
 }
 
-// A program may have made a durable with a limit in end, but not in hub.
+// A program may have made a durable with a limit in end.
 func TestWayBackWaitsForAnUnreachableDestination(t *testing.T) {
-	behindLinks(t, "retention: {time: 1h}", "links: [{name: up, from: work, to: [hub, end]}]\n", func(t *testing.T, w *wayBack) {
+	behindLinks(t, "retention: {time: 1h}", toEnd, func(t *testing.T, w *wayBack) {
 		old := &message.Message{Body: []byte("old")}
-		lost := []*client.LostMessage{{Store: "work", ID: 98, Links: []string{"end"}, Message: old}, {Store: "work", ID: 99, Links: []string{"hub"}, Message: old}}
+		lost := []*client.LostMessage{{Store: "work", ID: 98, Links: []string{"end"}, Message: old}}
 		w.part()
-		if done := w.adds(lost); done.Stored != 1 || done.NoRoom != 1 {
-			t.Errorf("recovered %+v", done)
-		}
+		w.refuses(lost, "a link to end 1", "no leader of store end")
 		w.cut(nil)
 		w.has("end", "")
 		w.until("the destination answers", func() bool { return w.adds(lost).Stored == 1 })
@@ -177,12 +125,8 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 				set("end", "zinc9")
 				set("work", "tin9")
 				w.hasOnce("end", "gold1 tin9 zinc9")
-				w.addsEach(w.plans(ofMain, "full keys with newer values behind a link to "+name+" 1"))
-				w.advises(ofMain, "give these up with --store work --without "+name)
-				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
-				must(w.c.Admin().PurgeStore(w.ctx(), "end", 0))
 				w.addsEach(w.plans(ofMain, ""))
-				w.hasOnce("end", "zinc1")
+				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
 				w.lists(ofMain, "")
 			})
 		})
@@ -217,10 +161,8 @@ func TestWayBackStoresLateCopiesOnceBehindLinks(t *testing.T) {
 		for _, l := range ofWork {
 			l.Links = []string{"end"}
 		}
-		must(w.c.Admin().PauseLink(w.ctx(), "up"))
-		w.has("end", "")
-		w.adds(ofWork)
-		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
+		w.refuses(ofWork, "a link to end 3", "durable d of store end")
+		w.redefine("message_limit: 9, discard: oldest", "message_limit: 9, discard: refuse")
 		w.addsEach(ofEnd[:1])
 		w.has("end", "1")
 		w.adds(ofWork[2:])

@@ -4,9 +4,7 @@ package server
 
 import (
 	"fmt"
-	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -44,6 +42,19 @@ func (w *wayBack) adds(lost []*client.LostMessage) client.Recovered {
 	return r.Recovered
 }
 
+// refuses is adds, and compares the targets that refuse and the number of their messages. The causes must contain a text.
+func (w *wayBack) refuses(lost []*client.LostMessage, want, cause string) client.Recovered {
+	w.node.t.Helper()
+	done := w.adds(lost)
+	if got := fmt.Sprint(strings.Join(done.Full, ", "), " ", done.NoRoom); got != want {
+		w.node.t.Errorf("the recovery is refused for %q, want %q", got, want)
+	}
+	if !strings.Contains(strings.Join(done.Causes, "\n"), cause) {
+		w.node.t.Errorf("the causes %q lack %q", done.Causes, cause)
+	}
+	return done
+}
+
 func onWayBack(t *testing.T, work string, test func(*testing.T, *wayBack)) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
@@ -62,23 +73,18 @@ func TestWayBackServesEachDurableByItself(t *testing.T) {
 		w.lose("west")
 		w.pub("work", "a", "b")
 		w.cut(nil)
-		lost := w.plans(ofMain, "full durable few 2, full durable strict 2, missing durable late 3")
-		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 2 || done.Unwanted != 3 {
+		lost := w.plans(ofMain, "missing durable late 3")
+		if done := w.refuses(lost, "durable few, durable strict 2", "durable few of store work is full"); done.Stored != 3 || done.Unwanted != 3 {
 			t.Errorf("recovered %+v", done)
 		}
 		w.has("work", "a b 1", client.OfDurable("few"))
 		w.ack("work", "few", 2)
 		must(w.c.Admin().EnsureDurable(w.ctx(), "work", "late"))
-		w.adds(w.plans(ofMain, "full durable strict 2"))
+		w.refuses(w.plans(ofMain, ""), "durable strict 2", "durable strict of store work is full")
 		w.lists(client.LostQuery{Cluster: "main", Targets: &client.LostTargets{{Name: "strict"}}}, "")
 
-		var subscriber sync.WaitGroup
-		subscriber.Go(func() {
-			time.Sleep(time.Second)
-			w.ack("work", "strict", 2)
-		})
-		w.check(w.c.Admin().Recover(w.ctx(), &client.Recovery{Store: "work", Patience: 5 * time.Second}, lost))
-		subscriber.Wait()
+		w.ack("work", "strict", 2)
+		w.adds(lost)
 		for _, name := range []string{"few", "strict", "late"} {
 			w.has("work", "1 2 3", client.OfDurable(name))
 		}
@@ -95,7 +101,7 @@ func TestWayBackKeepsDebtsThroughNextDisaster(t *testing.T) {
 		first := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
 		w.pub("work", "a", "b", "c")
 		w.cut(nil)
-		lost := w.plans(first, "full durable few 1")
+		lost := w.plans(first, "")
 		time.Sleep(10 * time.Second)
 		w.part()
 		w.adds(lost)
@@ -127,9 +133,7 @@ func TestWayBackKeepsToBytesAndStores(t *testing.T) {
 				w.lose("west")
 				put("n0")
 				w.cut(nil)
-				if done := w.adds(w.plans(ofMain, "full "+tc.full+" 1")); done.NoRoom != 1 || !slices.Equal(done.Full, []string{tc.full}) {
-					t.Errorf("recovered %+v", done)
-				}
+				w.refuses(w.plans(ofMain, ""), tc.full+" 1", "is full")
 				w.has("work", tc.want)
 			})
 		})
@@ -184,7 +188,7 @@ func TestWayBackRetainsWhatHasExpiredInDurables(t *testing.T) {
 	})
 }
 
-// A publish takes the last room while the recovery looks for some. Its entry is in the log, and waits for the standby site.
+// A publish takes the last room just before the recovery. Its entry is in the log, and waits for the standby site.
 func TestWayBackLosesRaceForRoom(t *testing.T) {
 	withStandby(t, "sync", "{name: work, endpoint: true, "+limitedWork+"}", func(t *testing.T, w *wayBack) {
 		p := must(w.c.Publisher(w.ctx(), "work"))

@@ -14,14 +14,10 @@ const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, messa
 
 // losesKept lets work and hub lose three messages. The store end keeps the first two, and the third had not crossed.
 // The list owes all of them to the link to next, as if the old site had stored no confirmation.
-func losesKept(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
-	hub := roomyDurable
-	if end == withDurable {
-		hub = end
-	}
+func losesKept(t *testing.T, hub, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
 	withStandby(t, "async", "{name: hub, "+hub+", {name: work, "+withDurable, func(t *testing.T, w *wayBack) {
 		w.document += links
-		w.redefine("endpoints:\n", localStart+"{name: end, "+end+"]}\nendpoints:\n")
+		w.redefine("endpoints:\n", localStart+"{name: end, "+withDurable+"]}\nendpoints:\n")
 		w.part()
 		w.pub("work", "1", "2")
 		w.has("end", "1 2")
@@ -41,8 +37,8 @@ func losesKept(t *testing.T, end, links, next string, test func(*testing.T, *way
 }
 
 // keptAtEnd is losesKept, after which each message must arrive once.
-func keptAtEnd(t *testing.T, end, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
-	losesKept(t, end, links, next, func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
+func keptAtEnd(t *testing.T, hub, links, next string, test func(*testing.T, *wayBack, []*client.LostMessage)) {
+	losesKept(t, hub, links, next, func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
 		test(t, w, lost)
 		w.until("all messages fit", func() bool { return w.adds(lost).NoRoom == 0 })
 		w.has("end", "1 2 3", client.OfDurable("d"))
@@ -54,13 +50,9 @@ const workToEnd = "links: [{name: up, from: work, to: end}]\n"
 
 func TestWayBackKnowsWhatIsKeptBehindAHub(t *testing.T) {
 	keptAtEnd(t, roomyDurable, viaHub, "hub", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
-		must(w.c.Admin().PauseLink(w.ctx(), "up"))
-		w.has("hub", "")
-		if done := w.adds(lost); done.NoRoom != 3 {
-			t.Errorf("recovered %+v", done)
-		}
-		must(w.c.Admin().ResumeLink(w.ctx(), "up"))
-		w.has("hub", "")
+		w.refuses(lost, "a link to hub, the line behind a waiting link 3", "store end may have kept")
+		w.has("work", "")
+		w.redefine("discard: oldest", "discard: refuse")
 		w.adds(lost)
 		w.has("hub", "1 2 3")
 	})
@@ -68,7 +60,7 @@ func TestWayBackKnowsWhatIsKeptBehindAHub(t *testing.T) {
 
 // The second call of the run finds the destination again. Its message must not overtake the others.
 func TestWayBackKnowsWhatASilentStoreHasKept(t *testing.T) {
-	keptAtEnd(t, roomyDurable, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
+	keptAtEnd(t, withDurable, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
 		r := &client.Recovery{Store: "work"}
 		w.part()
 		w.check(w.c.Admin().Recover(w.ctx(), r, lost[:2]))
@@ -77,15 +69,6 @@ func TestWayBackKnowsWhatASilentStoreHasKept(t *testing.T) {
 		w.check(w.c.Admin().Recover(w.ctx(), r, lost[2:]))
 		if r.NoRoom != 3 {
 			t.Errorf("recovered %+v", r.Recovered)
-		}
-	})
-}
-
-func TestWayBackNeedsNoRoomForWhatIsKept(t *testing.T) {
-	const end = "endpoint: true, durables: [{name: d, type: standard, message_limit: 3, discard: oldest}]}"
-	keptAtEnd(t, end, workToEnd, "end", func(t *testing.T, w *wayBack, lost []*client.LostMessage) {
-		if done := w.adds(lost); done.Stored != 3 || done.NoRoom != 0 {
-			t.Fatalf("recovered %+v", done)
 		}
 	})
 }
@@ -99,8 +82,8 @@ func TestWayBackKeepsOrderBehindAMissingDurable(t *testing.T) {
 }
 
 func TestWayBackPassesAKeptMessageWithANewerValue(t *testing.T) {
-	losesKept(t, roomyDurable, viaHub, "hub", func(_ *testing.T, w *wayBack, lost []*client.LostMessage) {
-		w.redefine("{name: hub, "+roomyDurable, "{name: hub, endpoint: true, durables: [{name: latest, type: last-value}]}")
+	losesKept(t, withDurable, viaHub, "hub", func(_ *testing.T, w *wayBack, lost []*client.LostMessage) {
+		w.redefine("{name: hub, "+withDurable, "{name: hub, endpoint: true, durables: [{name: latest, type: last-value}]}")
 		w.pub("hub", "1")
 		w.has("end", "1 2 1")
 		for range lost {

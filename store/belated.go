@@ -58,11 +58,6 @@ func (s *storeState) isBelated(id message.ID) bool {
 // Belated reports whether the batch of a message in the backlog has the mark.
 func (v Outlet) Belated(id message.ID) bool { return v.d.store.isBelated(id) }
 
-// HasBelated reports whether any message in the backlog has the mark.
-func (v Outlet) HasBelated() bool {
-	return v.d.pending.Len() > 0 && v.d.countBelated(Range{v.d.pending.Floor(), v.d.store.last()}, forValues) > 0
-}
-
 // Resends reports whether this link or an earlier one sends a message again, because its destination has lost it.
 func (v Outlet) Resends(id message.ID) bool {
 	at, _ := v.d.store.extensions().belated.at(id)

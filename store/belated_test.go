@@ -195,17 +195,3 @@ func TestBelatedValueWithoutRoomLeavesTheOldOne(t *testing.T) {
 		}
 	}
 }
-
-// An estimate from the first batches would miss the large one.
-func TestMostBytesCountsTheWholeBacklog(t *testing.T) {
-	l := newLinked(t, nil, &statepb.Link{To: "hq"})
-	small := AppendPublish(nil, 1, 0, 0, 0, newBatch(t, 1, "a"))
-	for range 4200 {
-		l.unchecked(OK, small)
-	}
-	l.restart()
-	l.post(strings.Repeat("a", 200))
-	if _, want := l.flights().Size(); l.outlet("hq").MostBytes() != want {
-		t.Errorf("the backlog has at most %d bytes, want %d", l.outlet("hq").MostBytes(), want)
-	}
-}

@@ -9,7 +9,7 @@ import (
 )
 
 // An operator's command stores old messages under new ids. A limit that discards the oldest would take them for the newest,
-// and delete younger ones in their place. The leader looks for room first, but a publish may come between its look and its entry.
+// and delete younger ones in their place. A look for room would not do, because a publish may come between that and the entry.
 //
 // So a transaction can demand that no durable and no outlet passes a limit, whatever its rule for discarding is. If a durable
 // with a limit of 3 has 2 messages, such a transaction with 2 more fails with StoreFull.
@@ -115,6 +115,3 @@ func (v Store) Refusing() (list []Durable) {
 
 // Fits reports whether the room has so many messages and accounted bytes.
 func (r Room) Fits(messages, bytes uint64) bool { return messages <= r.messages && bytes <= r.bytes }
-
-// Left returns the messages and accounted bytes of the room. Each is math.MaxUint64 without a limit.
-func (r Room) Left() (messages, bytes uint64) { return r.messages, r.bytes }

@@ -135,9 +135,8 @@ func (r *run) warnOfLinks() {
 // unwanted returns an error if the store has not taken all of its lost messages.
 func (r *run) unwanted() error {
 	if n := r.recovered.NoRoom; n > 0 && r.recovered.Unwanted == 0 {
-		return refusal("STORE_FULL", nil, "store %s has no room for %s in %s; make room, and repeat the import; "+
-			"backlogs of links and dead letters on their way take room too",
-			r.input.store, usertext.Count(uint64(n), "lost message"), strings.Join(r.recovered.Full, ", "))
+		return refusal("STORE_FULL", nil, "store %s has refused %s for %s: %s; then repeat the import",
+			r.input.store, usertext.Count(uint64(n), "lost message"), strings.Join(r.recovered.Full, ", "), strings.Join(r.recovered.Causes, "; "))
 	}
 	if r.recovered.Unwanted == 0 {
 		return nil

@@ -1,7 +1,6 @@
 package importer
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,9 +13,6 @@ import (
 // closeTimeout limits how long Run waits for an endpoint that confirms nothing to receive
 // the last messages.
 const closeTimeout = 2 * time.Second
-
-// usualPatience is how long lost lines wait for room if the options have no timeout.
-const usualPatience = 30 * time.Second
 
 // Report says how far an import came.
 type Report struct {
@@ -65,7 +61,7 @@ func (i *Import) Run(ctx context.Context, c *client.Client, to *Target) (report 
 		return nil, err
 	}
 	r := &run{Import: i, client: c, publisher: p, stored: i.session.stored, linked: to.Linked, endpoint: to.Endpoint}
-	r.recovered = client.Recovery{Store: to.Store, Patience: cmp.Or(i.options.Timeout, usualPatience)}
+	r.recovered = client.Recovery{Store: to.Store}
 	i.input.store, i.input.queues, i.input.maps = to.Store, addressingOf(ctx, c, to), to.mapping()
 	i.input.builder.SetMaxMessageSize(to.MaxMessageSize)
 	err = r.publish(ctx)

@@ -3,8 +3,8 @@
 package amqp
 
 import (
+	"encoding/json"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -16,8 +16,8 @@ import (
 	"github.com/perdure/perdure/realm"
 )
 
-// recoversEach recovers each lost message in a run of its own, and compares what the plan leaves out. It returns how many were stored.
-func (n *node) recoversEach(left string, without ...string) (stored int) {
+// recoversEach recovers each lost message in a run of its own, and compares the targets that refuse. It returns how many were stored.
+func (n *node) recoversEach(refusing string, without ...string) (stored int) {
 	n.T.Helper()
 	ctx, c, q := n.T.Context(), n.Connect(), client.LostQuery{Cluster: "main"}
 	_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
@@ -26,22 +26,26 @@ func (n *node) recoversEach(left string, without ...string) (stored int) {
 	}
 	q.Targets = new(must(targets, err))
 	var lost []*client.LostMessage
-	report := must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error {
+	must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error {
 		lost = append(lost, l)
 		return nil
 	}))
-	report.LeftOut = slices.DeleteFunc(report.LeftOut, func(l client.LeftOut) bool { return l.Why == "given-up" })
-	if got := strings.Trim(fmt.Sprint(report.LeftOut), "[{}]"); got != left {
-		n.T.Errorf("the plan leaves out %q, want %q", got, left)
-	}
+	var all client.Recovered
 	for _, l := range lost {
 		r := &client.Recovery{Store: l.Store}
 		err := c.Admin().Recover(ctx, r, []*client.LostMessage{l})
-		stored += must(r.Stored, err)
+		all.Add(must(&r.Recovered, err))
 	}
+	equal(n.T, "the refusing targets", strings.Join(all.Full, ", "), refusing)
 	time.Sleep(65 * time.Second) // until the gateway looks for new dead-letter buffers
 	synctest.Wait()
-	return stored
+	return all.Stored
+}
+
+// letsRefuse follows the advice of a recovery for a queue that drops its head.
+func (n *node) letsRefuse(queue string) {
+	n.changePolicy(amqptool.PolicyChange{Name: queue, Pattern: "^" + queue + "$", Definition: json.RawMessage(`{"overflow":"reject-publish"}`)})
+	time.Sleep(3 * time.Second)
 }
 
 // In the old site, the letters of work wait for parked, and that of other for free. Afterwards parked drops its head.
@@ -49,10 +53,10 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 	t.Parallel()
 	for name, c := range map[string]struct {
 		routed bool
-		left   string
+		queue  string // by which the operator names the letters
 	}{
-		"buffer for a queue":     {true, "amqp queue parked full 2"},
-		"buffer without a route": {false, "amqp the dead-letter target of queue work full 2"},
+		"buffer for a queue":     {true, "parked"},
+		"buffer without a route": {false, "work"},
 	} {
 		declare := func(ch testChannel) {
 			ch.keeping("work", "amq.fanout")
@@ -73,46 +77,21 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 			}, func(west *node, ch testChannel) {
 				ch.queue("free")
 				ch.queue("latest", "x-max-length", 1)
-				ch.fanned("parked", "x-max-length", 3)
+				ch.fanned("parked", "x-max-length", 5)
 				declare(ch)
 				ch.publish("", "latest", "new")
 				ch.publish("", "parked", "a", "b")
 				time.Sleep(time.Second)
-				words := strings.Fields(c.left)
-				equal(ch.t, "stored without the queue that the plan names", west.recoversEach("", words[len(words)-3]), 1)
+				equal(ch.t, "stored without that queue", west.recoversEach("", c.queue), 1)
 				ch.has("free", "fits")
-				west.recoversEach(c.left)
-				ch.has("parked", "a", "b", "old")
-				time.Sleep(time.Second)
+				equal(ch.t, "stored while parked drops its head", west.recoversEach("the dead letters of queue "+c.queue), 0)
+				west.letsRefuse("parked")
 				west.recoversEach("")
-				ch.has("parked", "old", "old")
-				equal(ch.t, "stored in a third run", west.recoversEach(""), 0)
+				ch.has("parked", "a", "b", "old", "old", "old")
+				equal(ch.t, "stored in a further run", west.recoversEach(""), 0)
 			})
 		})
 	}
-}
-
-// No gateway moves the letters of the expired messages. The lost message of work must not take their room.
-func TestRecoveryKeepsRoomForLateLetters(t *testing.T) {
-	var east *node
-	declare := func(ch testChannel) {
-		ch.queue("work", "x-max-length", 3)
-		ch.queue("retry", append(deadLettersTo("work"), "x-message-ttl", 60_000)...)
-	}
-	promotedFrom(t, func(n *node, old testChannel) {
-		east = n
-		declare(old)
-		old.publish("", "retry", "1", "2")
-		old.publish("", "work", "own")
-		equal(old.t, "confirmations", old.outcomes(1, 3), "+++")
-	}, func(west *node, ch testChannel) {
-		declare(ch)
-		ch.publish("", "work", "new")
-		time.Sleep(time.Minute)
-		east.gateway.Stop()
-		west.gateway.Stop()
-		equal(ch.t, "stored", west.recoversEach("amqp queue work full 1"), 2)
-	})
 }
 
 // Neither the fields of other lost messages, nor ordinary letters without a route between two recoveries, take room in small.
@@ -144,13 +123,13 @@ func TestRecoveredLetterLosesRaceForRoom(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
 		ch, admin := n.channel(), n.Connect().Admin()
 		ch.keeping("work", "amq.direct")
+		work := []string{must(admin.Durable(t.Context(), "amqp", "work")).Name}
+		old := &client.LostMessage{Store: "amqp", ID: 1000, Born: -1, Durables: work, Message: &message.Message{Body: []byte("old"), TTL: 1}}
+		equal(t, "stored", must(admin.RecoverMessages(t.Context(), "amqp", []*client.LostMessage{old})).Stored, 1)
 		ch.queue("parked", "x-max-length", 2, "x-dead-letter-exchange", "amq.fanout")
 		ch.fanned("spare")
 		ch.fanned("last", "x-max-length", 1)
 		ch.queue("latest", "x-max-length", 1)
-		work := []string{must(admin.Durable(t.Context(), "amqp", "work")).Name}
-		old := &client.LostMessage{Store: "amqp", ID: 1000, Born: -1, Durables: work, Message: &message.Message{Body: []byte("old"), TTL: 1}}
-		equal(t, "stored", must(admin.RecoverMessages(t.Context(), "amqp", []*client.LostMessage{old})).Stored, 1)
 		ch.publish("", "work", "x", "y")
 		ch.publish("", "last", "new")
 		ch.publish("", "parked", "a", "b")

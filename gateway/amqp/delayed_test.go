@@ -7,14 +7,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message/portable"
-	"github.com/perdure/perdure/realm"
 )
 
 func withDelay(ms any) wire.Properties {
@@ -171,28 +168,22 @@ func TestRecoveredDelayedMessageWaitsForItsRoute(t *testing.T) {
 	})
 }
 
-// No delayed exchange leads to latest, so it needs no room.
+// No delayed exchange leads to latest, so its limit does not count.
 func TestRecoveredDelayedMessagesDisplaceNone(t *testing.T) {
 	testtier.Long(t)
 	promoted(t, func(old testChannel) {
-		old.behindLater("work", "x-max-length", 2)
+		old.behindLater("work", "x-max-length", 4)
 		old.publishLater("work", 200_000, "1", "2", "3")
 		equal(old.t, "confirmations", old.outcomes(1, 3), "+++")
 	}, func(west *node, ch testChannel) {
-		ch.behindLater("work", "x-max-length", 2)
+		ch.behindLater("work", "x-max-length", 4)
 		ch.queue("latest", "x-max-length", 1)
 		ch.publish("", "work", "new")
 		ch.publish("", "latest", "new")
 		time.Sleep(200 * time.Second)
-		ctx, c, q := ch.t.Context(), west.Connect(), client.LostQuery{Cluster: "main"}
-		_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
-		q.Targets = new(must(targets, err))
-		for _, want := range [][]string{{"new", "1"}, {"2", "3"}} {
-			r := &client.Recovery{Store: "amqp"}
-			must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error { return c.Admin().Recover(ctx, r, []*client.LostMessage{l}) }))
-			time.Sleep(3 * time.Second)
-			ch.has("work", want...)
-			time.Sleep(time.Second)
-		}
+		equal(ch.t, "stored while work drops its head", west.recoversEach("the dead letters of queue "+deadletter.DelayedName), 0)
+		west.letsRefuse("work")
+		west.recoversEach("")
+		ch.has("work", "new", "1", "2", "3")
 	})
 }

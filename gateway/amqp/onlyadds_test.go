@@ -14,15 +14,14 @@ import (
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message/portable"
-	"github.com/perdure/perdure/realm"
 )
 
 // Expired messages of retry go to parked by its name, and those of delay to work through a binding. No letter reaches latest.
 func TestRecoveryKeepsNewerDeadLetters(t *testing.T) {
 	declare := func(ch testChannel) {
 		ch.queue("latest", "x-max-length", 1)
-		ch.queue("parked", "x-max-length", 2)
-		ch.queue("work", "x-max-length", 9)
+		ch.queue("parked", "x-max-length", 4)
+		ch.queue("work")
 		ch.bind("work", "amq.fanout", "")
 		ch.queue("retry", append(deadLettersTo("parked"), "x-message-ttl", 60_000)...)
 		ch.queue("delay", "x-dead-letter-exchange", "amq.fanout", "x-message-ttl", 60_000)
@@ -37,22 +36,17 @@ func TestRecoveryKeepsNewerDeadLetters(t *testing.T) {
 		ch.publish("", "latest", "new")
 		ch.publish("", "parked", "new")
 		time.Sleep(time.Minute)
-		ctx, c, q := ch.t.Context(), west.Connect(), client.LostQuery{Cluster: "main"}
-		recovers := func(left string) {
-			r := &client.Recovery{Store: "amqp"}
-			report := must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error { return c.Admin().Recover(ctx, r, []*client.LostMessage{l}) }))
-			equal(ch.t, "what stays out", strings.ReplaceAll(fmt.Sprint(report.LeftOut), "amqp the dead-letter target of queue ", ""), left)
-			time.Sleep(3 * time.Second)
-		}
-		recovers("[{delay full 1} {retry full 3}]") // without routes, latest counts too
-		_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
-		q.Targets = new(must(targets, err))
-		recovers("[{retry full 2}]")
+		const ofDelay, ofRetry = "the dead-letter target of queue delay", "the dead-letter target of queue retry"
+		admin, r := west.Connect().Admin(), &client.Recovery{Store: "amqp"}
+		must(admin.LostMessages(ch.t.Context(), client.LostQuery{Cluster: "main"}, func(l *client.LostMessage) error {
+			return admin.Recover(ch.t.Context(), r, []*client.LostMessage{l})
+		}))
+		equal(ch.t, "without routes, latest counts too", strings.Join(r.Full, ", "), ofDelay+", "+ofRetry)
+		west.recoversEach(ofRetry)
 		ch.has("work", "job")
-		ch.has("parked", "new", "1")
-		time.Sleep(time.Second)
-		recovers("[]")
-		ch.has("parked", "2", "3")
+		west.letsRefuse("parked")
+		west.recoversEach("")
+		ch.has("parked", "new", "1", "2", "3")
 	})
 }
 

@@ -11171,7 +11171,7 @@ type LeftOut struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Store         string                 `protobuf:"bytes,1,opt,name=store,proto3" json:"store,omitempty"`
 	Target        string                 `protobuf:"bytes,2,opt,name=target,proto3" json:"target,omitempty"` // such as "durable audit"
-	Why           string                 `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`       // full, missing, expired, temporary or given-up
+	Why           string                 `protobuf:"bytes,3,opt,name=why,proto3" json:"why,omitempty"`       // missing, expired, temporary or given-up
 	Messages      uint64                 `protobuf:"varint,4,opt,name=messages,proto3" json:"messages,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -11731,10 +11731,11 @@ type RecoverMessagesResponse struct {
 	Missing       []string               `protobuf:"bytes,4,rep,name=missing,proto3" json:"missing,omitempty"`                 // what it lacks, such as "durable audit"
 	FirstId       uint64                 `protobuf:"varint,5,opt,name=first_id,json=firstId,proto3" json:"first_id,omitempty"` // of the stored messages
 	LastId        uint64                 `protobuf:"varint,6,opt,name=last_id,json=lastId,proto3" json:"last_id,omitempty"`
-	NoRoom        uint64                 `protobuf:"varint,7,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"` // messages that a full target still lacks
-	Full          []string               `protobuf:"bytes,8,rep,name=full,proto3" json:"full,omitempty"`                    // those targets, such as "durable audit", if they would discard
-	Refusing      []string               `protobuf:"bytes,9,rep,name=refusing,proto3" json:"refusing,omitempty"`            // the other ones
+	NoRoom        uint64                 `protobuf:"varint,7,opt,name=no_room,json=noRoom,proto3" json:"no_room,omitempty"` // messages that a target has refused, because it is full or something behind it discards
+	Full          []string               `protobuf:"bytes,8,rep,name=full,proto3" json:"full,omitempty"`                    // those targets, such as "durable audit"
+	Refusing      []string               `protobuf:"bytes,9,rep,name=refusing,proto3" json:"refusing,omitempty"`            // a server of 0.6 names some of them here
 	Expired       uint64                 `protobuf:"varint,10,opt,name=expired,proto3" json:"expired,omitempty"`            // messages that a target has not got, because they have expired there
+	Causes        []string               `protobuf:"bytes,11,rep,name=causes,proto3" json:"causes,omitempty"`               // of the first refusals in this call, each with its remedy
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -11837,6 +11838,13 @@ func (x *RecoverMessagesResponse) GetExpired() uint64 {
 		return x.Expired
 	}
 	return 0
+}
+
+func (x *RecoverMessagesResponse) GetCauses() []string {
+	if x != nil {
+		return x.Causes
+	}
+	return nil
 }
 
 type ListStoresRequest struct {
@@ -20836,7 +20844,7 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\n" +
 	"count_full\x18\x05 \x01(\bR\tcountFull\x12\x12\n" +
 	"\x04full\x18\x06 \x03(\tR\x04full\x12\x14\n" +
-	"\x05batch\x18\x0f \x01(\fR\x05batch\"\x98\x02\n" +
+	"\x05batch\x18\x0f \x01(\fR\x05batch\"\xb0\x02\n" +
 	"\x17RecoverMessagesResponse\x12\x16\n" +
 	"\x06stored\x18\x01 \x01(\x04R\x06stored\x12\x18\n" +
 	"\adeleted\x18\x02 \x01(\x04R\adeleted\x12\x1a\n" +
@@ -20848,7 +20856,8 @@ const file_api_perdure_v1_perdure_proto_rawDesc = "" +
 	"\x04full\x18\b \x03(\tR\x04full\x12\x1a\n" +
 	"\brefusing\x18\t \x03(\tR\brefusing\x12\x18\n" +
 	"\aexpired\x18\n" +
-	" \x01(\x04R\aexpired\"C\n" +
+	" \x01(\x04R\aexpired\x12\x16\n" +
+	"\x06causes\x18\v \x03(\tR\x06causes\"C\n" +
 	"\x11ListStoresRequest\x12\x18\n" +
 	"\acluster\x18\x01 \x01(\tR\acluster\x12\x14\n" +
 	"\x05store\x18\x02 \x01(\tR\x05store\"_\n" +

@@ -9,7 +9,7 @@ import (
 )
 
 // letterTargets says for each queue of the old site which discarding queues its dead letters can reach now.
-// A recovery needs room there for expired messages, and for letters that were on their way.
+// If there is one, a recovery refuses the expired messages of that queue, and its letters that were on their way.
 func letterTargets(store string, was, now *topology.Topology) (targets client.LostTargets) {
 	w := newLetterWays(now)
 	for old := range was.AllQueues() {

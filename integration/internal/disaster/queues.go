@@ -129,7 +129,7 @@ func (d *drill) recoverQueues(lost bool) {
 			if lost {
 				err = d.machines.WayBack(ctx, c.Admin(), "main", []string{queueStore})
 			}
-			if err != nil && full && strings.Contains(err.Error(), "has no room for") {
+			if err != nil && full && strings.Contains(err.Error(), "is full") {
 				return nil
 			}
 			return err

@@ -173,7 +173,7 @@ func (r *SiteRecovery) printLeftOut(l *layout) {
 	if len(r.LeftOut) == 0 {
 		return
 	}
-	remedies := map[string]string{"full": "make room, and repeat", "missing": "add it, and repeat", "expired": "give --expired"}
+	remedies := map[string]string{"missing": "add it, and repeat", "expired": "give --expired"}
 	var rows [][]any
 	for _, o := range r.LeftOut {
 		rows = append(rows, []any{cli.Cell(o.Store), usertext.Shown(o.Target), cli.Grouped(o.Messages), o.Why, cmp.Or(remedies[o.Why], "-")})
@@ -189,10 +189,10 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		Long: "Shows what only the old site had, asks, and stores it under new ids. A message goes to the durables\n" +
 			"that had not acknowledged it, and over the links that it had not crossed. Keys that have changed\n" +
 			"since the promotion stay as they are. site lost prints the messages.\n\n" +
-			"A recovery only adds: it discards no message, and leaves out what has expired. The messages for\n" +
-			"a full or missing durable or queue wait for a later run, unless you give it up with --without.\n" +
-			"So do those that a link or a dead letter exchange would take to one that is full, or does not answer,\n" +
-			"and those whose keys have values from other sources behind a link.\n\n" +
+			"A recovery only adds: it discards no message, and leaves out what has expired. A full durable or queue\n" +
+			"refuses, and so does a link or a dead letter exchange behind which something discards at a limit.\n" +
+			"The other targets continue. The command names each cause, and a later run brings the rest,\n" +
+			"unless you give it up with --without. The plan does not tell what will fit.\n\n" +
 			"The stores remember what they have recovered, so you can repeat the command at any time. They cannot\n" +
 			"tell a message that someone has published anew. The exit status is 3 if messages may be left.",
 		Example: "  perdure cluster recover main --dry-run\n  perdure cluster recover main\n  perdure cluster recover main --store orders --yes",
@@ -201,7 +201,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	q := lostFlags(cmd)
-	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would be stored")
+	dryRun := cmd.Flags().Bool("dry-run", false, "only show what would be sent")
 	yes := cli.YesFlag(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		if err := p.CheckYes(cmd, *yes || *dryRun); err != nil {
@@ -237,7 +237,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		}
 		if stores {
 			q.Promotion = max(q.Promotion, r.Promotion)
-			if left, err = r.run(ctx, c.Admin(), q.LostQuery, conn.Timeout); err != nil {
+			if left, err = r.run(ctx, c.Admin(), q.LostQuery); err != nil {
 				return fmt.Errorf("%w; repeat the command, which stores nothing twice", err)
 			}
 		}

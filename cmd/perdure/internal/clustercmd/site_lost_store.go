@@ -14,7 +14,8 @@ import (
 // The command gathers so many messages, or so many bytes of bodies, for one call.
 const recoverMessages, recoverBytes = 4096, 1 << 20
 
-// longestWait bounds one call that waits for room. Meanwhile the command reads no lost messages, and after a minute the server ends their stream.
+// longestWait bounds one call, in which the client may wait for disk space or memory. Meanwhile the command reads no lost messages,
+// and after a minute the server ends their stream.
 const longestWait = 40 * time.Second
 
 // recoverer is the part of client.Admin that a recovery uses.
@@ -23,86 +24,17 @@ type recoverer interface {
 	Recover(context.Context, *client.Recovery, []*client.LostMessage) error
 }
 
-// run stores the lost messages, and returns why some may be left. It waits for room only when all other targets have their messages.
-func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration) (left []string, err error) {
-	refused := map[string]string{}
-	if left, err = r.pass(ctx, admin, q, 0, refused); err != nil {
-		return nil, err
-	}
-	for _, s := range r.Stores {
-		if s.NoRoom > 0 {
-			q.Store = s.Store
-			first := s.Recovered
-			delete(refused, s.Store)
-			more, err := r.pass(ctx, admin, q, patience, refused)
-			if err != nil {
-				return nil, err
-			}
-			if refused[s.Store] != "" { // that pass has not counted to the end
-				s.Unwanted, s.Missing, s.Full = first.Unwanted, first.Missing, first.Full
-				s.NoRoom = max(1, first.NoRoom-(s.Stored-first.Stored))
-			}
-			left = withNames(withNames(nil, left), more)
-			s.Stored = min(s.Stored, s.Messages) // both passes may have served durables of one message
-		}
-	}
-	for _, s := range r.Stores {
-		if why := refused[s.Store]; why != "" {
-			left = append(left, why)
-		}
-		if s.Unwanted > 0 {
-			left = append(left, fmt.Sprintf("store %s has not taken %s, because it lacks %s; add that, and repeat the command, "+
-				"or give it up with --store %[1]s --without NAME",
-				s.Store, cli.CountOf(s.Unwanted, "message"), strings.Join(s.Missing, ", ")))
-		}
-		if s.NoRoom > 0 {
-			left = append(left, fmt.Sprintf("store %s has no room for %s in %s; make room, "+
-				"and repeat the command, or give them up with --store %[1]s --without NAME",
-				s.Store, cli.CountOf(s.NoRoom, "message"), strings.Join(s.Full, ", ")))
-		}
-	}
-	return left, nil
-}
-
-func tooSlow(store string) string {
-	return "store " + store + " has not taken the other messages in time; see perdure status, make room if it is full, and repeat the command"
-}
-
-// pass reads the lost messages once, and gives them to their stores. A store that refuses holds up no other, and refused gets its reason.
-func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQuery, patience time.Duration, refused map[string]string,
-) (warnings []string, err error) {
+// run reads the lost messages once, and gives them to their stores. It returns why some may be left. A store that refuses holds up no other.
+func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQuery) (left []string, err error) {
 	var waiting []*client.LostMessage
-	size, of := 0, map[string]*client.Recovery{}
-	for _, s := range r.Stores {
-		if q.Store == "" || q.Store == s.Store { // this pass counts again what is left
-			s.Unwanted, s.Missing, s.NoRoom, s.Full = 0, nil, 0, nil
-		}
-	}
-	flush := func() error {
+	size, refused := 0, map[string]string{}
+	flush := func() (err error) {
 		lost := waiting
 		waiting, size = nil, 0
-		if len(lost) == 0 || refused[lost[0].Store] != "" {
-			return nil
+		if len(lost) > 0 && refused[lost[0].Store] == "" {
+			refused[lost[0].Store], err = r.store(lost[0].Store).take(ctx, admin, lost)
 		}
-		s := r.store(lost[0].Store)
-		if of[s.Store] == nil {
-			of[s.Store] = &client.Recovery{Store: s.Store, Patience: patience, Recovered: s.Recovered}
-		}
-		call, cancel := context.WithTimeout(ctx, longestWait) // the client also waits for disk space and memory
-		defer cancel()
-		err := admin.Recover(call, of[s.Store], lost)
-		switch {
-		case err != nil && call.Err() != nil && ctx.Err() == nil:
-			refused[s.Store] = tooSlow(s.Store)
-		case errors.Is(err, client.ErrNoSuchStore):
-			of[s.Store].Add(&client.Recovered{Unwanted: len(lost), Missing: []string{"its definition"}})
-		case errors.Is(err, client.ErrStoreFull), errors.Is(err, client.ErrReadOnly):
-			refused[s.Store] = cli.Describe(err).Message
-		case err != nil:
-			return err
-		}
-		s.Recovered = of[s.Store].Recovered
-		return nil
+		return err
 	}
 	report, err := admin.LostMessages(ctx, q, func(l *client.LostMessage) error {
 		if len(waiting) > 0 && (waiting[0].Store != l.Store || len(waiting) == recoverMessages || size >= recoverBytes) {
@@ -119,5 +51,46 @@ func (r *SiteRecovery) pass(ctx context.Context, admin recoverer, q client.LostQ
 	if err := flush(); err != nil {
 		return nil, err
 	}
-	return report.Warnings, nil
+	left = report.Warnings
+	for _, s := range r.Stores {
+		if why := refused[s.Store]; why != "" {
+			left = append(left, why)
+		}
+		left = append(left, s.left()...)
+	}
+	return left, nil
+}
+
+// take gives the store some lost messages. refusal says why the whole store takes no more.
+func (s *StoreRecovery) take(ctx context.Context, admin recoverer, lost []*client.LostMessage) (refusal string, err error) {
+	call, cancel := context.WithTimeout(ctx, longestWait)
+	defer cancel()
+	done := &client.Recovery{Store: s.Store, Recovered: s.Recovered}
+	err = admin.Recover(call, done, lost)
+	s.Recovered = done.Recovered
+	switch {
+	case err != nil && call.Err() != nil && ctx.Err() == nil:
+		return "store " + s.Store + " has not taken the other messages in time; see perdure status, make room if it is full, and repeat the command", nil
+	case errors.Is(err, client.ErrNoSuchStore):
+		s.Add(&client.Recovered{Unwanted: len(lost), Missing: []string{"its definition"}})
+		return "", nil
+	case errors.Is(err, client.ErrStoreFull), errors.Is(err, client.ErrReadOnly):
+		return cli.Describe(err).Message, nil
+	}
+	return "", err
+}
+
+// left describes the messages that targets of the store still lack.
+func (s *StoreRecovery) left() (texts []string) {
+	if s.Unwanted > 0 {
+		texts = append(texts, fmt.Sprintf("store %s has not taken %s, because it lacks %s; add that, and repeat the command, "+
+			"or give it up with --store %[1]s --without NAME",
+			s.Store, cli.CountOf(s.Unwanted, "message"), strings.Join(s.Missing, ", ")))
+	}
+	if s.NoRoom > 0 {
+		texts = append(texts, fmt.Sprintf("store %s has refused %s for %s; remove the causes, and repeat the command, "+
+			"or give them up with --store %[1]s --without NAME",
+			s.Store, cli.CountOf(s.NoRoom, "message"), strings.Join(s.Full, ", ")))
+	}
+	return append(texts, s.Causes...)
 }

@@ -2,8 +2,6 @@ package clustercmd
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +14,7 @@ import (
 type unevenStores struct{ t *testing.T }
 
 func (s unevenStores) LostMessages(_ context.Context, q client.LostQuery, each func(*client.LostMessage) error) (*client.LostReport, error) {
-	for _, name := range []string{"slow", "no-disk", "silent", "well"} {
+	for _, name := range []string{"full", "no-disk", "silent", "well"} {
 		if q.Store != "" && q.Store != name {
 			continue
 		}
@@ -37,7 +35,7 @@ func (unevenStores) Recover(ctx context.Context, r *client.Recovery, _ []*client
 		r.Stored++
 	case r.Store == "no-disk":
 		return client.ErrStoreFull
-	case r.Store == "slow" && r.Patience == 0:
+	case r.Store == "full":
 		r.NoRoom++
 	default:
 		<-ctx.Done()
@@ -48,45 +46,9 @@ func (unevenStores) Recover(ctx context.Context, r *client.Recovery, _ []*client
 func TestRecoveryWaitsForNoStoreForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r SiteRecovery
-		left, err := r.run(t.Context(), unevenStores{t}, client.LostQuery{}, time.Hour)
-		if err != nil || len(left) != 4 || r.store("slow").NoRoom != 1 || r.store("well").Stored != 1 {
+		left, err := r.run(t.Context(), unevenStores{t}, client.LostQuery{})
+		if err != nil || len(left) != 3 || r.store("full").NoRoom != 1 || r.store("well").Stored != 1 {
 			t.Errorf("%v; left: %q; %+v", err, left, r.store("well"))
-		}
-	})
-}
-
-// twoPasses has lost two messages. In the first pass, one lacks room and one its durable, and then the time may end.
-type twoPasses struct {
-	slow   bool
-	second error
-}
-
-func (twoPasses) LostMessages(_ context.Context, _ client.LostQuery, each func(*client.LostMessage) error) (*client.LostReport, error) {
-	l := &client.LostMessage{Store: "work", Message: &message.Message{}}
-	return &client.LostReport{}, errors.Join(each(l), each(l))
-}
-
-func (s twoPasses) Recover(ctx context.Context, r *client.Recovery, _ []*client.LostMessage) error {
-	if r.Patience > 0 {
-		return s.second
-	}
-	r.Add(&client.Recovered{NoRoom: 1, Full: []string{"durable few"}, Unwanted: 1, Missing: []string{"durable gone"}})
-	if s.slow {
-		<-ctx.Done()
-	}
-	return ctx.Err()
-}
-
-func TestRecoveryReportsItsLastWholePass(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		for _, refusal := range []error{client.ErrReadOnly, client.ErrStoreFull} {
-			left, err := new(SiteRecovery).run(t.Context(), twoPasses{second: refusal}, client.LostQuery{}, time.Hour)
-			if text := strings.Join(left, "\n"); err != nil || !strings.Contains(text, "durable few") || !strings.Contains(text, "durable gone") {
-				t.Errorf("after %v: %v; left: %q", refusal, err, left)
-			}
-		}
-		if left, err := new(SiteRecovery).run(t.Context(), twoPasses{slow: true}, client.LostQuery{}, time.Hour); err != nil || len(left) > 0 {
-			t.Errorf("after a slow first pass: %v; left: %q", err, left)
 		}
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"strings"
 	"time"
 
@@ -246,17 +247,13 @@ func (r *refill) add(ctx context.Context, saved *portable.Record, id message.ID)
 	return nil
 }
 
-// flush stores as much of the batch as has room. After a message without room, it only counts, so a later run keeps the order.
+// flush stores as much of the batch as the durable takes.
 func (r *refill) flush(ctx context.Context) error {
 	batch, v, done := r.batch, &r.result, &r.recovery
 	r.batch, r.bytes = nil, 0
-	if v.NoRoom > 0 {
-		v.NoRoom += len(batch)
-		return nil
-	}
-	done.Recovered = client.Recovered{}
+	done.Recovered = client.Recovered{Full: done.Full, Causes: done.Causes}
 	err := r.client.Admin().Recover(ctx, done, batch)
-	v.Stored, v.Expired, v.NoRoom = v.Stored+done.Stored, v.Expired+done.Expired, done.NoRoom
+	v.Stored, v.Expired, v.NoRoom = v.Stored+done.Stored, v.Expired+done.Expired, v.NoRoom+done.NoRoom
 	if err != nil {
 		return err
 	}
@@ -317,12 +314,8 @@ func (r *refill) print() error {
 	if v.NoRoom == 0 {
 		return nil
 	}
-	return cli.Incomplete("the restore is not complete", []string{
-		fmt.Sprintf("%s has no room for %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message")),
-		"raise the limit, or let the consumers work",
-		"backlogs of links and dead letters on their way take room too",
-		"continue with " + r.command(r.round),
-	})
+	refused := fmt.Sprintf("%s has refused %s", usertext.Shown(strings.Join(r.recovery.Full, ", ")), cli.CountOf(v.NoRoom, "message"))
+	return cli.Incomplete("the restore is not complete", slices.Concat([]string{refused}, r.recovery.Causes, []string{"continue with " + r.command(r.round)}))
 }
 
 // warnOfCounts says why the durable may get less or more than it has lost.

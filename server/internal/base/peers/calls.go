@@ -58,7 +58,7 @@ const (
 	CallSiteMark    = 84
 	CallListSites   = 85
 	CallSiteRepeats = 86
-	CallSiteRooms   = 87
+	CallSiteEnds    = 88
 	CallRecall      = 90
 	CallLend        = 95
 	CallVerify      = 96

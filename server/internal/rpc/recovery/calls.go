@@ -19,10 +19,14 @@ const (
 	markRecoveredCall = peers.Call[string, peers.None](peers.CallSiteMark)                    // a file
 	linkPositionsCall = peers.Call[string, map[string]store.Positions](peers.CallSiteCrossed) // of a source
 	republishedCall   = peers.Call[republishedRequest, republishedResponse](peers.CallSiteRepeats)
+	pathEndsCall      = peers.Call[pathEndsRequest, map[int]pathEnd](peers.CallSiteEnds)
 )
 
-// capacityCall asks about stores of one cluster. Only its leader names them in the answer.
-const capacityCall = peers.Call[capacityRequest, map[string]storeCapacity](peers.CallSiteRooms)
+// serversUp returns the servers that this one does not know to be down.
+func (r *Recoverer) serversUp(v *catalog.View) []catalog.Server {
+	down := r.Peers.Down()
+	return slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
+}
 
 // askAll returns the answers of servers, by their ids.
 func askAll[Q, A any](ctx context.Context, r *Recoverer, servers []catalog.Server, call peers.Call[Q, A], request Q) map[uint64]A {
@@ -62,12 +66,8 @@ func (r *Recoverer) onLeaderService(ctx context.Context, v *catalog.View, name s
 	return err == nil && leads, err
 }
 
-// confirmLeadership reports whether this server leads the cluster of a store, and has applied all that it has confirmed.
-func (r *Recoverer) confirmLeadership(ctx context.Context, v *catalog.View, name string) bool {
-	c, _ := v.StoreNamed(name)
-	if c == nil {
-		return false
-	}
+// confirmLeadership reports whether this server leads a cluster, and has applied all that it has confirmed.
+func (r *Recoverer) confirmLeadership(ctx context.Context, c *catalog.ClusterView) bool {
 	ctx, cancel := context.WithTimeout(ctx, peers.AskTimeout/2) // answer before the caller takes this server for unreachable
 	defer cancel()
 	h := r.Services.LeaderHere(c.ID)

@@ -10,10 +10,8 @@
 //
 // # Words
 //
-//	target      a durable, the outlet of a link, or retention, for which the old site had kept a message
-//	downstream  the durables that a message reaches after its target, over links or as a dead letter
-//	in flight   in the backlog of a link, or a dead letter that has not reached its queue
-//	label       the name of a target in reports, such as "queue orders"
+//	target  a durable, the outlet of a link, or retention, for which the old site had kept a message
+//	label   the name of a target in reports, such as "queue orders"
 //
 // # Steps
 //
@@ -21,14 +19,15 @@
 //
 //  1. It asks all servers for their saved states, and the leaders for the forks of the present stores.
 //  2. It reads the most advanced states, and selects the messages that a fork has cut off and that a target still wanted.
-//  3. It asks each store's leader for a dry run. The leader omits the messages that the store has again, and counts those that would not fit.
+//  3. It asks each store's leader for a dry run. The leader omits the messages that the store has again, or that have expired.
 //  4. It sends the messages with their targets, and then a report.
 //
-// [Recoverer.RecoverMessages] stores them, on the leader of one store. It repeats these steps for up to maxPerTransaction messages at a time:
+// [Recoverer.RecoverMessages] stores them, on the leader of one store. It first asks the stores behind the links whether they discard.
+// Then it repeats these steps for up to maxPerTransaction messages at a time:
 //
-//  1. It polls the leaders of linked stores for their free capacity.
-//  2. A targetFilter decides which targets get each message now. The dry run uses the same filter.
-//  3. It proposes one transaction. The state machine checks again, and a conflict restarts the steps.
+//  1. A targetFilter decides which targets get each message, as in the dry run. It leaves out those that have refused.
+//  2. It proposes one transaction. If a target is full, the state machine refuses, and the leader tries half as many messages.
+//  3. A target that refuses a single message gets no further one. The other targets continue.
 //
 // Finally, the client calls SiteLost again, to mark the files that have nothing left to recover.
 //
@@ -36,10 +35,10 @@
 //
 //  1. No target gets a message twice. The store records each recovery in its log, so an operator can repeat any run (store/recover.go).
 //  2. No recovered message pushes out another one, or replaces a newer value (store/onlyadds.go, store/belated.go).
-//  3. A target that was full once stays full for the run. So it gets its lost messages in their order.
+//  3. A target that has refused once does so for the whole run. So it gets its lost messages in their order.
 //  4. A message keeps its age, unless the operator asks for expired messages.
 //
-// The filter only predicts, and the log decides. This package keeps no state between calls.
+// This package predicts no room, and keeps no state between calls.
 //
 // # Example
 //
@@ -53,7 +52,7 @@
 //
 // The recovery does not restore the queues, exchanges and bindings of a virtual host. It finds a queue that was declared again by its name.
 // An import also gives its lost lines to RecoverMessages. They bypass the filter, and limits treat them as ordinary publishes.
-// For a new rare case, prefer a documented limit to another prediction. docs/internals/sites.md lists the checks against duplicates.
+// For a new rare case, prefer a clear refusal to a mechanism. docs/internals/sites.md lists the checks against duplicates.
 //
 // # Files
 //
@@ -73,22 +72,13 @@
 //	recover_transaction.go  prepares one transaction, and handles its refusal
 //	recover_batch.go        groups messages by their targets, and encodes them
 //	recover_buffers.go      creates missing dead-letter buffers
-//	recover_delayed.go      protects delayed messages whose bindings are lost
-//	recover_expired.go      waits until expired messages have arrived as dead letters
 //
-//	filter.go               checks whether a target exists, whether it is full, and whether the message has expired
-//	filter_downstream.go    checks the limits downstream
-//	filter_expired.go       checks messages that become dead letters at once
-//	filter_deadletters.go   checks messages that were dead letters when they were lost
-//	filter_lastvalue.go     checks the keys of last-value durables downstream
-//	filter_order.go         keeps the order of a link
-//
-//	capacity.go             sums messages and bytes
-//	capacity_poll.go        asks leaders for their limits and backlogs
-//	capacity_links.go       collects these along the links of a store
+//	filter.go               checks whether a target exists, and whether the message has expired there
+//	refusals.go             keeps messages from targets that are full, or behind which something discards
 //
 //	recoverer.go, calls.go  the handlers' options, and the calls between servers
 //	links.go                the paths and positions of links
+//	links_ends.go           asks the stores behind links for their rules
 //	labels.go               the labels of targets
 //	virtualhost.go          the stores and queues of a virtual host
 //

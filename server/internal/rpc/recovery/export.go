@@ -34,7 +34,7 @@ func (r *Recoverer) SiteLost(m *perdurepb.SiteLostRequest, stream perdurepb.Admi
 	err := r.States.Export(stream.Context(), keepalive, func(ctx context.Context, turn func(func() error) error) error {
 		x := &export{Recoverer: r, view: v, request: m, leaders: map[string]uint64{}, unrecovered: map[storeAtPromotion]bool{}}
 		x.publications = map[*savedState]map[string]*store.Publications{}
-		x.reserved, x.full, x.leftOut = map[string]amount{}, map[string]map[string]bool{}, map[leftOutKey]uint64{}
+		x.leftOut = map[leftOutKey]uint64{}
 		x.send = func(frame *perdurepb.SiteLostResponse) error {
 			return x.fail(turn(func() error { return stream.Send(frame) }))
 		}
@@ -60,10 +60,7 @@ type export struct {
 	unrecovered map[storeAtPromotion]bool // for a request to mark files: what is not recovered
 	unsure      int                       // values that are left out, because their map has forgotten deletions
 	failed      error                     // if the file is not the reason
-
-	reserved map[string]amount          // see targetFilter.reserved; several stores may need the same capacity
-	full     map[string]map[string]bool // by store
-	leftOut  map[leftOutKey]uint64      // messages
+	leftOut     map[leftOutKey]uint64     // messages
 
 	savedStores  map[string][]savedStore                        // the states of all stores, also of other clusters: a message may have been published there
 	publications map[*savedState]map[string]*store.Publications // of those that were read

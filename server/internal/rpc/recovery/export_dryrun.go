@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -12,37 +11,29 @@ import (
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/submit"
-	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// dryRunRequest asks the leader of a store what a recovery would do with some messages.
+// dryRunRequest asks the leader of a store which of some messages a recovery would send.
 type dryRunRequest struct {
 	Store string              `json:"store"`
 	Lost  []store.LostMessage `json:"lost"`
 
-	Meta     map[message.ID]messageMeta `json:"facts,omitempty"` // of the messages
-	Options  storeOptions               `json:"choices"`
-	Reserved reservations               `json:"taken"` // from the last response
-	Links    linkCapacity               `json:"links"`
+	Meta    map[message.ID]messageMeta `json:"facts,omitempty"` // of the messages
+	Options storeOptions               `json:"choices"`
 }
 
-// messageMeta stands in for a message in a dry run, which sends no bodies. It has the age, the size and the downstream limits.
+// messageMeta stands in for a message in a dry run, which sends no bodies.
 type messageMeta struct {
-	Stamp      int64          `json:"Stamp"`
-	Age        int64          `json:"Age"`
-	TTL        int64          `json:"TTL"`
-	DeliverAt  int64          `json:"DeliverAt,omitempty"`
-	Bytes      uint64         `json:"Bytes"`
-	Downstream downstreamMeta `json:"Onward,omitzero"`
-}
-
-// reservations is the capacity that the earlier messages of a dry run would take.
-type reservations struct {
-	Used map[string]amount `json:"Used"`
-	Full map[string]bool   `json:"Full"`
+	Stamp     int64 `json:"Stamp"`
+	Age       int64 `json:"Age"`
+	TTL       int64 `json:"TTL"`
+	DeliverAt int64 `json:"DeliverAt,omitempty"`
+	Letter    struct {
+		From string `json:"DiedIn"` // see deadLetteredFrom
+	} `json:"Onward,omitzero"`
 }
 
 // dryRunResponse has the messages that the store still needs, in their order.
@@ -50,15 +41,10 @@ type dryRunResponse struct {
 	Lost   []store.LostMessage `json:"lost"`
 	Unsure int                 `json:"unsure"` // see store.Store.Unsure
 
-	Filtered              bool                         `json:"judged"` // always true; release 0.6 reads it
-	Born                  map[message.ID]int64         `json:"born"`
-	LeftOut               map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
-	Reserved              reservations                 `json:"taken"`
-	Refusal               string                       `json:"refusal"`  // why the store takes no messages, for lack of disk space or memory
-	Deletes               bool                         `json:"deletes"`  // expired values would delete their keys
-	EvictsRetained        bool                         `json:"gives_up"` // see store.Machine.RoomOf
-	FullDeadLetterTargets []string                     `json:"crowded"`  // see targetFilter.fullDeadLetterTargets
-	Advice                []string                     `json:"advice"`
+	Filtered bool                         `json:"judged"` // always true; release 0.6 reads it
+	Born     map[message.ID]int64         `json:"born"`
+	LeftOut  map[string]map[string]uint64 `json:"left_out"` // messages, by why and target
+	Deletes  bool                         `json:"deletes"`  // expired values would delete their keys
 }
 
 func (a *dryRunResponse) leaveOut(why, target string) {
@@ -72,14 +58,8 @@ func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunRespon
 	v := r.Realm.View()
 	a := dryRunResponse{Filtered: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	r.advanceTime(ctx, v, q.Store)
-	a.Refusal = r.shortage(v, q.Store)
 	leads, err := r.onLeaderService(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
-		f := dryRun{targetFilter: newTargetFilter(svc, st, v, &q.Links), storeOptions: q.Options, response: &a}
-		maps.Copy(f.reserved, q.Reserved.Used)
-		maps.Copy(f.full, q.Reserved.Full)
-		if a.Refusal != "" {
-			f.full[storeLabel] = true
-		}
+		f := dryRun{targetFilter: newTargetFilter(svc, st, v), storeOptions: q.Options, response: &a}
 		for _, l := range q.Lost {
 			if st.Unsure(l) {
 				a.Unsure++
@@ -89,8 +69,6 @@ func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunRespon
 				a.Lost = append(a.Lost, l)
 			}
 		}
-		a.Reserved, a.FullDeadLetterTargets, a.Advice = reservations{f.reserved, f.full}, f.fullDeadLetterTargets, f.advice
-		_, a.EvictsRetained = svc.RoomOf(st)
 	})
 	if err == nil && !leads {
 		err = fmt.Errorf("server %s does not lead it any more", r.Process.Name)
@@ -114,27 +92,6 @@ func (r *Recoverer) advanceTime(ctx context.Context, v *catalog.View, name strin
 	}
 }
 
-// shortage returns why a store that this server leads takes no messages for lack of disk space or memory, or "".
-func (r *Recoverer) shortage(v *catalog.View, name string) string {
-	if v == nil {
-		return ""
-	}
-	c, st := v.StoreNamed(name)
-	if c == nil {
-		return ""
-	}
-	h := r.Services.LeaderHere(c.ID)
-	if h == nil {
-		return ""
-	}
-	t := r.Finder.TargetOf(c, h)
-	t.Store = st
-	if f := t.Shortage(route.Publish); f != nil {
-		return f.Text
-	}
-	return ""
-}
-
 // dryRun counts what a recovery would leave out.
 type dryRun struct {
 	*targetFilter
@@ -144,8 +101,7 @@ type dryRun struct {
 
 // keeps removes the excluded targets from a message. It reports whether another target gets the message, now or later.
 func (f *dryRun) keeps(l *store.LostMessage, meta messageMeta) bool {
-	c := candidate{LostMessage: *l, ttl: meta.TTL, deliverAt: meta.DeliverAt, bytes: meta.Bytes, successors: f.Successors, downstream: meta.Downstream}
-	c.deadLetterRoutes = f.deadLetterRoutesOf(l.Durables, c.downstream.DeadLetteredFrom)
+	c := candidate{LostMessage: *l, ttl: meta.TTL, deliverAt: meta.DeliverAt, successors: f.Successors, deadLetteredFrom: meta.Letter.From}
 	if !f.dropExcluded(&c) {
 		return false
 	}
@@ -159,20 +115,10 @@ func (f *dryRun) keeps(l *store.LostMessage, meta messageMeta) bool {
 	if f.Expired && f.expiresSomewhere(c) {
 		c.born = 0
 	}
-	whole := qualifiedLabel(storeLabel, f.st.Name())
-	sum := f.reserved[whole].plus(amount{1, c.bytes})
-	if capacity, _ := f.svc.RoomOf(f.st); !capacity.Fits(sum.Messages, sum.Bytes) {
-		f.full[storeLabel] = true
-	}
-	v := f.decide(c)
-	if v.stores {
-		f.reserved[whole] = sum
-	}
-	var counted []string
+	v := f.decide(c, func(candidate, []targetDecision) {}) // only a recovery meets refusals
 	for _, p := range v.targets {
-		if p.why != "" && p.why != whyOwnCopy && p.why != whyServed && !slices.Contains(counted, f.blockerLabel(p)) {
-			counted = append(counted, f.blockerLabel(p))
-			f.response.leaveOut(p.why, f.blockerLabel(p))
+		if p.why == whyMissing || p.why == whyExpired {
+			f.response.leaveOut(p.why, targetLabel(p.name, f.virtual))
 		}
 	}
 	f.response.Born[l.ID] = c.born

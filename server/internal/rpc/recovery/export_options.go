@@ -11,7 +11,7 @@ type storeOptions struct {
 	Expired          bool                `json:"Expired"`
 	Without          map[string]string   `json:"Without"` // why, by the name of a durable, a queue or a destination
 	Successors       map[string]string   `json:"Successors"`
-	DeadLetterRoutes map[string][]string `json:"Letters"` // by the id of a queue; see deadLetterRoutesOf
+	DeadLetterRoutes map[string][]string `json:"-"` // by the id of a queue; see deadLetterRoutesOf
 }
 
 // optionsFor returns what the request says about a store.

@@ -16,17 +16,11 @@ type leftOutKey struct{ store, why, target string }
 
 // addDryRun adds the result of a dry run to the report.
 func (x *export) addDryRun(name string, a *dryRunResponse) {
-	x.full[name] = a.Reserved.Full
-	maps.Copy(x.reserved, a.Reserved.Used)
 	for why, targets := range a.LeftOut {
 		for target, n := range targets {
 			x.leftOut[leftOutKey{name, why, target}] += n
 		}
 	}
-	if a.Refusal != "" && len(a.Lost) > 0 {
-		x.note("%s", a.Refusal)
-	}
-	x.noteRemedies(name, a)
 	if a.Deletes {
 		x.note("lost values of store %s have expired, so the recovery deletes the older values of their keys; --expired cannot bring them afterwards", name)
 	}
@@ -34,33 +28,12 @@ func (x *export) addDryRun(name string, a *dryRunResponse) {
 		x.note("lost messages of store %s have expired, and stay out; with --expired, their times to live begin again", name)
 	}
 	if len(a.LeftOut[whyTemporary]) > 0 {
-		x.noteTemporary(name)
+		x.note("store %s had messages for temporary queues, or for queues whose names a server chose; "+
+			"those queues get none, and perdure state export shows them in the old site's files", name)
 	}
 	for _, target := range slices.Sorted(maps.Keys(a.LeftOut[whyMissing])) {
-		x.noteMissing(name, target)
+		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", name, target)
 	}
-}
-
-// noteRemedies adds notes where the client's usual advice is not enough.
-func (x *export) noteRemedies(name string, a *dryRunResponse) {
-	for _, target := range a.FullDeadLetterTargets {
-		x.note("the dead letters of store %s need room in %s", name, target)
-	}
-	for _, text := range a.Advice {
-		x.note("%s", text)
-	}
-	if a.EvictsRetained && a.Refusal == "" && a.LeftOut[whyFull][storeLabel] > 0 {
-		x.note("store %s is full, and retains what its subscribers acknowledge; raise its limit for the recovery", name)
-	}
-}
-
-func (x *export) noteTemporary(name string) {
-	x.note("store %s had messages for temporary queues, or for queues whose names a server chose; "+
-		"those queues get none, and perdure state export shows them in the old site's files", name)
-}
-
-func (x *export) noteMissing(name, target string) {
-	x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", name, target)
 }
 
 func (x *export) sendLeftOut() error {

@@ -33,7 +33,6 @@ type storeExport struct {
 	remains            *store.Remains
 	later              []*store.Remains           // of the same store in later states, which may have recovered messages and lost them again
 	forwarded          map[string]store.Positions // by outlet; nil until a message needs it
-	links              *linkCapacity              // likewise
 	options            storeOptions
 	born               map[message.ID]int64 // from the last dry run
 
@@ -63,13 +62,9 @@ func (x *storeExport) addBatch(ctx context.Context, b *statefile.Batch, position
 			continue
 		}
 		ttl, at, _ := batch.Control(i)
-		if x.links == nil {
-			x.links = x.newCapacityPoller(x.view).pollLinks(ctx, x.name, true)
-		}
-		x.meta[id] = messageMeta{
-			Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, DeliverAt: at, Bytes: uint64(b.Len / b.Count),
-			Downstream: downstreamMetaOf(x.links, batch, i, l.Durables),
-		}
+		meta := messageMeta{Stamp: b.Stamp, Age: x.remains.Age(b.First, b.Stamp), TTL: ttl, DeliverAt: at}
+		meta.Letter.From = deadLetteredFrom(batch, i, l.Durables)
+		x.meta[id] = meta
 		if n := len(x.batches); n == 0 || x.batches[n-1].First != b.First {
 			kept := *b
 			kept.Bytes = slices.Clone(b.Bytes)
@@ -104,11 +99,11 @@ func (x *storeExport) add(ctx context.Context, l store.LostMessage) error {
 			return nil
 		}
 	}
-	downstream := x.meta[l.ID].Downstream
-	letters := x.options.deadLetterRoutesOf(l.Durables, downstream.DeadLetteredFrom)
-	x.lost, x.requestBytes = append(x.lost, l), x.requestBytes+200+len(downstream.DeadLetteredFrom)+100*len(downstream.Keys)
+	from := x.meta[l.ID].Letter.From
+	letters := x.options.deadLetterRoutesOf(l.Durables, from)
+	x.lost, x.requestBytes = append(x.lost, l), x.requestBytes+200+len(from)
 	for _, name := range l.Durables {
-		x.requestBytes += 2*len(name) + len(l.Keys[name]) + 6*len(downstream.Limits[name]) + 10
+		x.requestBytes += 2*len(name) + len(l.Keys[name]) + 10
 		for _, queue := range letters[name] {
 			x.requestBytes += len(queue) + 4
 		}
@@ -179,16 +174,7 @@ func (x *storeExport) askLeader(ctx context.Context) ([]store.LostMessage, error
 	}
 	ctx, cancel := context.WithTimeout(ctx, 10*peers.AskTimeout)
 	defer cancel()
-	q := dryRunRequest{Store: x.name, Lost: x.lost, Meta: x.meta, Options: x.options, Reserved: reservations{x.reserved, x.full[x.name]}}
-	if x.links != nil {
-		var downstream []downstreamMeta
-		for _, f := range x.meta {
-			downstream = append(downstream, f.Downstream)
-		}
-		x.links.pollValues(ctx, downstream)
-		x.links.pollProgress(ctx, x.lost)
-		q.Links = *x.links
-	}
+	q := dryRunRequest{Store: x.name, Lost: x.lost, Meta: x.meta, Options: x.options}
 	a, err := dryRunCall.Ask(ctx, x.Peers, leader, q)
 	if err != nil {
 		return nil, x.fail(fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "the export is incomplete, because the leader of store %s does not answer: %v; try again",
@@ -204,7 +190,7 @@ func (x *storeExport) protos(list []store.LostMessage) (out []*perdurepb.Lost) {
 	for _, l := range list {
 		p := &perdurepb.Lost{Id: uint64(l.ID), Series: l.Series, Number: uint64(l.Number), Alias: uint64(l.Alias), Born: x.born[l.ID], Rest: l.Rest}
 		p.Former, p.Unretained, p.Letters = uint64(l.Former), l.Unretained, map[string]*perdurepb.LetterQueues{}
-		for name, queues := range x.options.deadLetterRoutesOf(l.Durables, x.meta[l.ID].Downstream.DeadLetteredFrom) {
+		for name, queues := range x.options.deadLetterRoutesOf(l.Durables, x.meta[l.ID].Letter.From) {
 			p.Letters[name] = &perdurepb.LetterQueues{Durables: queues}
 		}
 		for _, name := range l.Durables {

@@ -8,22 +8,21 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
-	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// A recovery only adds. So the leader decides for each target of a lost message whether it gets the message now.
-// The dry run and the recovery use the same filter. It sees one moment, so the state machine checks the capacity again.
+// The stores have moved on since the promotion. So the leader finds out for each target of a lost message whether it still exists,
+// and whether the message has expired there. The dry run and the recovery use the same filter. It knows no limits; see refusals.go.
 //
-// A target that has been full once stays so, which keeps its messages in order. For example, a queue with room for 2 has lost 5 messages,
-// and the first has expired. It gets the second and the third, and the last two wait for a later run.
+// For example, billing, mail and audit wanted a message. Mail was deleted, and the message has passed the time to live of audit.
+// Only billing gets it.
 
 // The reasons for which a target does not get a message.
 const (
-	whyFull      = "full"
+	whyRefused   = "refused" // never in a dry run
 	whyMissing   = "missing"
 	whyExpired   = "expired"
 	whyTemporary = "temporary"
@@ -34,38 +33,25 @@ const (
 
 // targetFilter decides which targets of one store get each lost message. It is valid within one turn of the group.
 type targetFilter struct {
-	svc                 *service.Service
-	st                  store.Store
-	time                store.StoreTime
-	virtual             bool
-	isDeadLetterStore   bool // the store has the dead letters of a virtual host
-	links               *linkCapacity
-	deadLetters         func() *pendingDeadLetters
-	sources             func() []linkPath // that end at the store
-	inFlightDeadLetters func() amount     // see deadLettersBoundFor
-	queues              func() queueIndex
-	deadLetterLimits    map[uint64][]deadLetterLimit // by the durable in which the messages expire
-
-	fullDeadLetterTargets []string          // the labels of the durables that had no capacity for dead letters
-	reserved              map[string]amount // the capacity that earlier messages take, by qualifiedLabel
-	tentative             map[string]amount // likewise, for the earlier targets of the present message
-	refusing              []string          // the labels of the targets that wait for a refusing durable downstream
-	full                  map[string]bool   // by label
-	advice                []string          // for the report of a dry run
-	awaitsInFlight        bool              // a target is full only because of messages that may be in flight
-	orderBackPressure     bool              // linkOrderLabel is full only because of targets that refuse
+	svc               *service.Service
+	st                store.Store
+	time              store.StoreTime
+	queueStore        string // the store with the queues, if st belongs to a virtual host
+	virtual           bool   // st is that store
+	isDeadLetterStore bool   // st has the dead letters of a virtual host
+	queues            func() queueIndex
 }
 
-func newTargetFilter(svc *service.Service, st store.Store, v *catalog.View, links *linkCapacity) *targetFilter {
+func newTargetFilter(svc *service.Service, st store.Store, v *catalog.View) *targetFilter {
 	messages, letters := virtualHostStores(v, st.Name())
 	return &targetFilter{
-		svc: svc, st: st, time: svc.TimeOf(st), reserved: map[string]amount{}, tentative: map[string]amount{}, full: map[string]bool{},
-		virtual: st.Name() == messages, isDeadLetterStore: st.Name() == letters, links: links,
-		deadLetters:         sync.OnceValue(func() *pendingDeadLetters { return readPendingDeadLetters(svc, messages, letters) }),
-		sources:             sync.OnceValue(func() []linkPath { return pathsTo(v, st.Name()) }),
-		inFlightDeadLetters: sync.OnceValue(func() amount { return deadLettersBoundFor(svc, st.ID()) }),
-		deadLetterLimits:    map[uint64][]deadLetterLimit{},
-		queues:              sync.OnceValue(func() queueIndex { return indexQueues(svc, st) }),
+		svc:               svc,
+		st:                st,
+		time:              svc.TimeOf(st),
+		queueStore:        messages,
+		virtual:           st.Name() == messages,
+		isDeadLetterStore: st.Name() == letters,
+		queues:            sync.OnceValue(func() queueIndex { return indexQueues(svc, st) }),
 	}
 }
 
@@ -78,38 +64,18 @@ type candidate struct {
 	store.LostMessage
 	born, ttl        int64 // each may be 0
 	deliverAt        int64 // the same
-	bytes            uint64
 	successors       map[string]string
+	deadLetteredFrom string              // see deadLetteredFrom
 	deadLetterRoutes map[string][]string // see storeOptions.deadLetterRoutesOf
-	downstream       downstreamMeta
 }
 
-// sizeIn returns the capacity that a message takes in a target. The state machine checks that again, but knows no messages in flight.
-func (c candidate) sizeIn(p targetDecision) amount {
-	if p.ownBatch && p.discards && !p.bodies {
-		return amount{p.adds, max(c.bytes, c.downstream.Bytes)}
-	}
-	return amount{p.adds, c.bytes}
-}
-
-// targetDecision says whether one target gets a message, and which capacity that takes.
+// targetDecision says whether one target gets a message.
 type targetDecision struct {
-	oldName, name    string // they differ for a queue that was declared again
-	id               uint64
-	why              string // "": it gets the message
-	refuses          bool   // it never discards, so a recovery may wait for its subscribers
-	ownBatch         bool   // a limit of bytes would charge the message the average of its batch
-	bodies           bool   // that limit counts only its body
-	deadLetter       bool   // the message has expired, and becomes a dead letter there
-	discards         bool   // it discards at a limit
-	capacity         store.Room
-	adds             uint64            // messages: 0 if it replaces the value of a key
-	deletes          bool              // the message has expired, and its key has a value from before it
-	deadLetterLimits []deadLetterLimit // that the message counts against as a dead letter
-	downstream       []downstreamLimit // that it counts against when the target forwards it
-	downstreamBytes  uint64
-	blockedBy        string // a label, if the message waits for something other than the target itself
-	valueConflict    bool   // the message waits because its key may have a newer value downstream
+	oldName, name string // they differ for a queue that was declared again
+	id            uint64
+	why           string // "": it gets the message
+	deadLetter    bool   // the message has expired, and becomes a dead letter there
+	deletes       bool   // the message has expired, and its key has a value from before it
 }
 
 // decision is the filter's result for one message.
@@ -125,73 +91,36 @@ func (v decision) has(why string) bool {
 }
 
 // waits reports whether a later run may serve a target.
-func (v decision) waits() bool { return v.has(whyFull) || v.has(whyMissing) }
+func (v decision) waits() bool { return v.has(whyRefused) || v.has(whyMissing) }
 
-// decide chooses the targets that get a message now, and reserves their capacity.
-func (t *targetFilter) decide(c candidate) (v decision) {
+// decide chooses the targets that get a message now. refuse may take some away.
+func (t *targetFilter) decide(c candidate, refuse func(candidate, []targetDecision)) (v decision) {
 	for _, name := range c.Durables {
-		p := t.decideTarget(c, name)
-		if p.why == "" {
-			t.reserve(t.tentative, c, p)
-		}
-		v.targets = append(v.targets, p)
+		v.targets = append(v.targets, t.decideTarget(c, name))
 	}
-	clear(t.tentative)
-	lives := slices.ContainsFunc(v.targets, func(p targetDecision) bool { return p.why == "" && !p.deadLetter })
-	if t.decideRetention(c, &v) {
-		lives = true
+	refuse(c, v.targets)
+	retention, exists := t.findTarget(c, statefile.RetainedName)
+	v.unretainable = !exists || t.expired(c, retention)
+	wanted := !v.unretainable && !c.Unretained
+	allWait := v.waits() && !v.has("") // retention then waits with them, and needs no copy of its own
+	if len(c.Durables) == 0 || wanted && !allWait {
+		v.targets = append(v.targets, t.decideTarget(c, statefile.RetainedName))
+		refuse(c, v.targets[len(c.Durables):])
 	}
-	t.keepOrder(c, &v)
 	v.stores = v.has("")
-	for i := range v.targets {
-		p := &v.targets[i]
-		if p.why != "" || !v.stores {
-			continue
-		}
-		t.reserve(t.reserved, c, *p)
-		if p.deadLetter && lives {
-			p.why = whyOwnCopy
+	if !slices.ContainsFunc(v.targets, func(p targetDecision) bool { return p.why == "" && !p.deadLetter }) {
+		v.ttl = 1
+		return v
+	}
+	for i, p := range v.targets {
+		if p.why == "" && p.deadLetter {
+			v.targets[i].why = whyOwnCopy
 		}
 	}
-	if !lives {
-		v.ttl = 1
-	} else if c.ttl > 0 {
+	if c.ttl > 0 {
 		v.ttl = max(1, c.ttl-t.age(c))
 	}
 	return v
-}
-
-// reserve adds the capacity that a message takes in a target and downstream.
-func (t *targetFilter) reserve(sums map[string]amount, c candidate, p targetDecision) {
-	if p.discards || p.refuses {
-		target := qualifiedLabel(targetLabel(p.name, t.virtual), t.st.Name())
-		sums[target] = sums[target].plus(c.sizeIn(p))
-	}
-	for _, r := range p.deadLetterLimits {
-		sums[r.key] = sums[r.key].plus(c.asDeadLetter())
-	}
-	for _, r := range p.downstream {
-		sums[r.Label] = sums[r.Label].plus(r.sizeOf(p.downstreamBytes))
-	}
-}
-
-// reservedIn returns the capacity that this recovery has reserved under a qualified label.
-func (t *targetFilter) reservedIn(label string) amount {
-	return t.reserved[label].plus(t.tentative[label])
-}
-
-// decideRetention adds retention to the targets of a message, and reports whether the message lives there.
-func (t *targetFilter) decideRetention(c candidate, v *decision) (lives bool) {
-	const name = statefile.RetainedName
-	d, exists := t.findTarget(c, name)
-	v.unretainable = !exists || t.expired(c, d)
-	wanted := !v.unretainable && !c.Unretained
-	if len(c.Durables) == 0 || wanted && (v.has("") || !v.waits()) {
-		p := t.decideTarget(c, name)
-		v.targets = append(v.targets, p)
-		return p.why == ""
-	}
-	return false
 }
 
 func (t *targetFilter) age(c candidate) int64 {
@@ -229,71 +158,58 @@ func (t *targetFilter) expired(c candidate, d store.Durable) bool {
 	return ttl > 0 && age >= ttl
 }
 
+func deadLettersOnExpiry(d store.Durable) bool { return d.Letters(store.Expired) && !d.Kind().Keyed() }
+
 func (t *targetFilter) decideTarget(c candidate, name string) targetDecision {
-	p := targetDecision{oldName: name, name: name, adds: 1}
-	d, exists := t.findTarget(c, name)
-	if x, ok := deadletter.Parse(name); ok && t.virtual { // the recovery creates missing buffers
-		if exists {
-			p = t.checkLimit(c, p, d)
-		}
-		return t.checkDeadLetter(c, p, x)
+	p := targetDecision{oldName: name, name: name}
+	if _, ok := t.buffer(name); ok { // the recovery creates missing buffers
+		return p
 	}
+	d, exists := t.findTarget(c, name)
 	if !exists {
 		p.why = whyMissing
 		return p
 	}
 	p.name, p.id = d.Name(), d.ID()
-	if d.Kind().Keyed() {
-		if old, ok := d.Value([]byte(c.Keys[name])); ok && !old.Deleted {
-			p.adds = 0
-		}
-	}
 	switch {
 	case c.Rest && p.name != name && t.st.Served(p.name, c.LostMessage):
 		p.why = whyServed
-	case t.isDeadLetterStore && name == realm.LettersDurable && !t.expired(c, d):
-		return t.checkDeadLetter(c, t.checkLimit(c, p, d), deadletter.Buffer{})
-	case statefile.IsOutlet(name) && !t.expired(c, d):
-		return t.checkLink(c, t.checkLimit(c, p, d))
 	case !t.expired(c, d):
-		return t.checkLimit(c, p, d)
 	case deadLettersOnExpiry(d):
-		return t.checkExpired(c, t.checkLimit(c, p, d), d)
+		p.deadLetter = true
 	default:
-		p.why, p.deletes = whyExpired, p.adds == 0 && t.st.Lost(c.ID)
+		p.why = whyExpired
+		p.deletes = hasValue(d, c.Keys[name]) && t.st.Lost(c.ID)
 	}
 	return p
 }
 
-// checkLimit checks the limits of the target itself.
-func (t *targetFilter) checkLimit(c candidate, p targetDecision, d store.Durable) targetDecision {
-	switch rules := d.Rules(); {
-	case t.full[storeLabel]:
-		_, evictsRetained := t.svc.RoomOf(t.st) // then subscribers make no room
-		p.why, p.refuses = whyFull, !evictsRetained
-	case rules.GetMessageLimit() > 0 || rules.GetByteLimit() > 0:
-		p.refuses, p.discards, p.capacity = rules.DiscardRefuse, !rules.DiscardRefuse, d.Room()
-		target := targetLabel(p.name, t.virtual)
-		limit := downstreamLimit{Label: qualifiedLabel(target, t.st.Name()), Free: freeIn(p.capacity)}
-		if p.discards && p.adds > 0 {
-			limit.InFlight = t.inFlightTo(d)
-		}
-		p.ownBatch = rules.ByteLimit > 0 && (t.virtual || limit.InFlight.Messages > 0)
-		p.bodies = t.svc.CountsBodies(d)
-		if t.full[target] || !t.fits(limit, c.sizeIn(p)) {
-			p.why, t.full[target] = whyFull, true
-		}
+func hasValue(d store.Durable, key string) bool {
+	if !d.Kind().Keyed() {
+		return false
 	}
-	return p
+	v, ok := d.Value([]byte(key))
+	return ok && !v.Deleted
 }
 
-// blockerLabel returns the label under which the report counts a message that a target does not get.
-func (t *targetFilter) blockerLabel(p targetDecision) string {
-	switch {
-	case p.why == whyFull && t.full[storeLabel]:
-		return storeLabel
-	case p.blockedBy != "":
-		return p.blockedBy
+// buffer reports whether a durable is a dead-letter buffer of a virtual host.
+func (t *targetFilter) buffer(durable string) (deadletter.Buffer, bool) {
+	x, ok := deadletter.Parse(durable)
+	return x, ok && t.virtual
+}
+
+// queueOfDeadLetter returns the queue by which an operator names a lost dead letter in a durable, or "".
+// That is the queue which it waits for, or else the one in which it has died.
+func (t *targetFilter) queueOfDeadLetter(c candidate, durable string) string {
+	if t.isDeadLetterStore {
+		return queueOf(c.deadLetteredFrom)
 	}
-	return targetLabel(p.name, t.virtual)
+	x, ok := t.buffer(durable)
+	if !ok {
+		return ""
+	}
+	if t.queues().awaitedBy(x) != "" {
+		return x.To
+	}
+	return x.From
 }

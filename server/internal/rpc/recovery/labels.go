@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// A label names a target for the operator, such as "queue orders". Clients and other servers send labels back, to say which targets are full.
+// A label names a target for the operator, such as "queue orders". Clients send labels back, to say which targets have refused.
 // So labels are also keys, and their texts never change. Code compares whole labels, and reads nothing out of them.
 
 // storeLabel stands for all targets, if the store itself is full.
@@ -17,7 +17,7 @@ const storeLabel = "the store"
 // retentionLabel is also the argument of --without that excludes retention, unless a durable has that name.
 const retentionLabel = "retention"
 
-// linkOrderLabel stands for all targets while they wait to keep the order of a link; see targetFilter.keepOrder.
+// linkOrderLabel stands for all targets while they wait to keep the order of a link; see refusals.keepOrder.
 const linkOrderLabel = "the line behind a waiting link"
 
 // targetLabel describes a target to an operator.
@@ -40,6 +40,9 @@ func targetLabel(name string, virtual bool) string {
 func deadLetterLabel(name string, virtual bool) string {
 	return "the dead-letter target of " + targetLabel(name, virtual)
 }
+
+// lostLettersLabel stands for the dead letters that the old site had not delivered; see targetFilter.queueOfDeadLetter.
+func lostLettersLabel(queue string) string { return "the dead letters of queue " + queue }
 
 // qualifiedLabel names a target among those of all stores.
 func qualifiedLabel(target, store string) string {

@@ -14,15 +14,16 @@ type linkPath []string
 
 func (path linkPath) end() string { return path[len(path)-1] }
 
-// mayDrop reports whether a link of the path drops messages while it waits. A recovered message must not make it wait.
-func (path linkPath) mayDrop(v *catalog.View) bool {
+// droppingLink returns a link of the path that drops messages while it waits, or "".
+func (path linkPath) droppingLink(v *catalog.View) string {
 	for i := 1; i < len(path); i++ {
 		pair := v.Pair(path[i-1], path[i])
-		if pair.MessageLimit > 0 || pair.ByteLimit > 0 || pair.MessageTTL > 0 {
-			return true
+		limited := pair.MessageLimit > 0 || pair.ByteLimit > 0
+		if pair.MessageTTL > 0 || limited && !pair.DiscardRefuse {
+			return pair.Link
 		}
 	}
-	return false
+	return ""
 }
 
 // pathsFrom returns the paths that begin at a store.
@@ -77,9 +78,8 @@ func (r *Recoverer) onLinkPositions(ctx context.Context, from string) (map[strin
 
 // linkPositions returns the positions of a source at its destinations, by outlet. It does not wait for servers that are down.
 func (r *Recoverer) linkPositions(ctx context.Context, v *catalog.View, source string) map[string]store.Positions {
-	down, byOutlet := r.Peers.Down(), map[string]store.Positions{}
-	up := slices.DeleteFunc(slices.Clone(v.Servers), func(srv catalog.Server) bool { return down[srv.ID] })
-	for _, answer := range askAll(ctx, r, up, linkPositionsCall, source) {
+	byOutlet := map[string]store.Positions{}
+	for _, answer := range askAll(ctx, r, r.serversUp(v), linkPositionsCall, source) {
 		for to, positions := range answer {
 			byOutlet[statefile.OutletPrefix+to] = positions
 		}

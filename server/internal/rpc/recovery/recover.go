@@ -6,42 +6,36 @@ import (
 	"errors"
 	"slices"
 	"strings"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
-	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/submit"
 	"github.com/perdure/perdure/server/internal/state/route"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
+	"github.com/perdure/perdure/store/statefile"
 )
 
-const (
-	// maxPerTransaction bounds the messages or deletions of one transaction, so that its turns are short.
-	maxPerTransaction = 1024
-	// A call waits so long in all, with such pauses, for messages in flight. They may count twice, or go elsewhere.
-	inFlightTimeout, inFlightPause = 3 * time.Second, 100 * time.Millisecond
-)
+// maxPerTransaction bounds the messages or deletions of one transaction, so that its turns are short.
+const maxPerTransaction = 1024
 
 // recoverCall is a call of RecoverMessages.
 type recoverCall struct {
-	poller        *capacityPoller
 	view          *catalog.View
 	leader        *route.Target
 	batch         message.Batch
 	request       *perdurepb.RecoverMessagesRequest
 	response      *perdurepb.RecoverMessagesResponse
 	linkPositions map[string]store.Positions // by outlet, for the messages of a publisher
+	ends          pathEnds                   // behind the links of the store, and of its dead-letter stores
 	virtual       bool                       // the store has the messages of a virtual host
 
-	perTransaction int             // messages of the next transaction
-	waited         time.Duration   // see inFlightTimeout
-	full           map[string]bool // by label
-	stored         map[int]bool    // positions
+	perTransaction int               // messages of the next transaction
+	refused        map[string]string // see refusals.labels
+	stored         map[int]bool      // positions
 }
 
 // RecoverMessages implements perdurepb.AdminServer.
@@ -51,9 +45,9 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 		return nil, fault.Of(err)
 	}
 	call := &recoverCall{view: r.Realm.View(), leader: t, request: m, response: &perdurepb.RecoverMessagesResponse{}, perTransaction: maxPerTransaction}
-	call.poller, call.full, call.stored = r.newCapacityPoller(call.view), map[string]bool{}, map[int]bool{}
-	for _, target := range m.GetFull() {
-		call.full[target] = true
+	call.refused, call.stored = map[string]string{}, map[int]bool{}
+	for _, label := range m.GetFull() {
+		call.refused[label] = ""
 	}
 	if err := call.validate(); err != nil {
 		return nil, err
@@ -73,6 +67,11 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 	if err == nil && m.GetOfPublisher() && len(t.Store.Outgoing) > 0 {
 		call.linkPositions = r.linkPositions(ctx, call.view, t.Store.Name)
 	}
+	if err == nil && !m.GetOfPublisher() {
+		var q pathEndsRequest
+		q, err = call.pathEndsRequest(ctx)
+		call.ends = r.askPathEnds(ctx, call.view, q)
+	}
 	for next := 0; err == nil && next < len(m.GetMessages()); {
 		next, err = call.storeNext(ctx, next)
 	}
@@ -86,8 +85,8 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 	}
 	call.response.Stored = uint64(len(call.stored))
 	if a := call.response; a.NoRoom > 0 && !m.GetCountFull() {
-		return nil, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "store %s has recovered what fits; %d lost messages wait for room in %.1000s",
-			t.Store.Name, a.NoRoom, strings.Join(slices.Concat(a.Full, a.Refusing), ", "))
+		return nil, fault.Newf(perdurepb.Reason_REASON_STORE_FULL, "store %s has recovered what fits; %d lost messages wait: %.1000s",
+			t.Store.Name, a.NoRoom, strings.Join(a.Causes, "; "))
 	}
 	return call.response, nil
 }
@@ -140,24 +139,41 @@ func (r *recoverCall) onStore(ctx context.Context, f func(*service.Service, stor
 	return err
 }
 
+// pathEndsRequest asks about the stores to which links may take the messages, also as dead letters.
+func (r *recoverCall) pathEndsRequest(ctx context.Context) (q pathEndsRequest, err error) {
+	var starts []string
+	for _, l := range r.request.GetMessages() {
+		if !slices.ContainsFunc(targetsOf(l), statefile.IsOutlet) {
+			continue
+		}
+		starts = addSorted(starts, r.leader.Store.Name)
+		if l.GetSeries() != 0 && !slices.Contains(q.Series, l.GetSeries()) {
+			q.Series = append(q.Series, l.GetSeries())
+		}
+	}
+	err = r.onStore(ctx, func(svc *service.Service, st store.Store) {
+		svc.Durables(st.ID(), func(d store.Durable) bool {
+			if letters, ok := svc.Store(d.Rules().GetDeadLetter()); ok && deadLettersOnExpiry(d) {
+				starts = addSorted(starts, letters.Name())
+			}
+			return true
+		})
+	})
+	for _, name := range starts {
+		q.Paths = append(q.Paths, pathsFrom(r.view, name)...)
+	}
+	return q, err
+}
+
 // storeNext tries one transaction with the messages from a position on, and returns the position at which to continue.
 func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err error) {
 	tx := &transaction{recoverCall: r, from: from, to: min(from+r.perTransaction, r.batch.Count())}
-	began := time.Now()
-	tx.pollDownstream(ctx)
 	buffers, err := r.ensureBuffers(ctx, tx.from, tx.to)
 	if err != nil {
 		return from, err
 	}
 	if err := r.onStore(ctx, tx.filterMessages); err != nil {
 		return from, err
-	}
-	if tx.awaitsInFlight && r.waited < inFlightTimeout {
-		if !process.Pause(ctx, inFlightPause) {
-			return from, context.Cause(ctx)
-		}
-		r.waited += time.Since(began)
-		return from, nil
 	}
 	command := &statepb.Transact{Settles: buffers, Removes: tx.removes, OnlyAdds: !r.request.GetOfPublisher()}
 	batches, err := tx.encodeBatches(command)
@@ -177,9 +193,6 @@ func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err er
 		}
 		tx.countStored(result.Posts.IDs())
 		r.response.Deleted += uint64(result.Removed)
-		if err := tx.awaitDeadLetters(ctx, result.Posts.IDs()); err != nil {
-			return from, err
-		}
 	}
 	if tx.again {
 		return from, nil

@@ -6,6 +6,7 @@ import (
 
 	statepb "github.com/perdure/perdure/api/state/v1"
 	"github.com/perdure/perdure/internal/alias"
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
 	"github.com/perdure/perdure/store/statefile"
@@ -14,15 +15,8 @@ import (
 // targetBatch has messages that go to the same targets, and have one series. It becomes one statepb.Post of the transaction.
 type targetBatch struct {
 	*statepb.Recovery
-	ownBatch  bool // see targetDecision.ownBatch
 	positions []int
-	decisions []decision
-	expired   map[uint64]expiredMessage // by durable: the last message that becomes a dead letter there, and needs capacity for that
-}
-
-type expiredMessage struct {
-	targetDecision
-	at int // in the batch
+	ttls      []int64 // see decision.ttl
 }
 
 // addToBatch adds a message to the last batch, or to a new one.
@@ -31,11 +25,12 @@ func (tx *transaction) addToBatch(st store.Store, position int, c candidate, v d
 		return
 	}
 	r := tx.recoveryOf(st, c, v)
-	alone := slices.ContainsFunc(v.targets, func(to targetDecision) bool { return to.why == "" && to.ownBatch })
-	if alone || len(tx.batches) == 0 || tx.batches[len(tx.batches)-1].ownBatch || !tx.batches[len(tx.batches)-1].join(r) {
-		tx.batches = append(tx.batches, &targetBatch{Recovery: r, ownBatch: alone})
+	if len(tx.batches) == 0 || !tx.batches[len(tx.batches)-1].join(r) {
+		tx.batches = append(tx.batches, &targetBatch{Recovery: r})
 	}
-	tx.batches[len(tx.batches)-1].add(position, v)
+	last := tx.batches[len(tx.batches)-1]
+	last.positions = append(last.positions, position)
+	last.ttls = append(last.ttls, v.ttl)
 }
 
 // recoveryOf describes one message to the store.
@@ -99,18 +94,6 @@ func (p *targetBatch) join(r *statepb.Recovery) bool {
 	return true
 }
 
-func (p *targetBatch) add(position int, v decision) {
-	if p.expired == nil {
-		p.expired = map[uint64]expiredMessage{}
-	}
-	for _, to := range v.targets {
-		if to.why == "" && len(to.deadLetterLimits) > 0 {
-			p.expired[to.id] = expiredMessage{to, len(p.positions)}
-		}
-	}
-	p.positions, p.decisions = append(p.positions, position), append(p.decisions, v)
-}
-
 // encodeBatches describes the batches in the command, and returns their bytes. The error is message.ErrFull if they are too large together.
 func (tx *transaction) encodeBatches(command *statepb.Transact) (batches [][]byte, _ error) {
 	size := 0
@@ -118,7 +101,7 @@ func (tx *transaction) encodeBatches(command *statepb.Transact) (batches [][]byt
 		if size > message.MaxBatchSize { // each batch repeats the names of the fields
 			return nil, message.ErrFull
 		}
-		b, err := tx.encodeKeepingDelayed(p)
+		b, err := tx.encode(p)
 		if err != nil {
 			return nil, err
 		}
@@ -129,11 +112,8 @@ func (tx *transaction) encodeBatches(command *statepb.Transact) (batches [][]byt
 }
 
 // encode returns the bytes of a batch. Each message has the rest of its time to live.
-// A selection keeps the names of all fields in the request, which would be too much for a message alone.
 func (tx *transaction) encode(p *targetBatch) ([]byte, error) {
-	if !p.ownBatch && !slices.ContainsFunc(p.decisions, func(v decision) bool { return v.ttl != 0 }) {
-		return tx.batch.AppendSelection(nil, p.positions)
-	}
+	delays := tx.virtual && slices.Contains(p.Durables, deadletter.DelayedName)
 	var b message.Builder
 	b.AllowReserved()
 	for i, position := range p.positions {
@@ -141,7 +121,10 @@ func (tx *transaction) encode(p *targetBatch) ([]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		m.TTL = time.Duration(p.decisions[i].ttl)
+		m.TTL = time.Duration(p.ttls[i])
+		if _, delayed := m.Get(deadletter.FieldDelayedBy); delays && delayed {
+			m.SetBool(deadletter.FieldKept, true) // the promotion may have lost its bindings too, and the gateway would then drop it
+		}
 		if err := b.Add(&m); err != nil {
 			return nil, err
 		}

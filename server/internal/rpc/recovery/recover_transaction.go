@@ -15,39 +15,20 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
+// maxCauses bounds the causes of refusals in one answer.
+const maxCauses = 32
+
 // transaction is one attempt to store some lost messages. Its decisions count only if the store accepts it.
 type transaction struct {
 	*recoverCall
-	from, to   int // positions
-	links      *linkCapacity
-	downstream []downstreamMeta // of the messages between them
+	from, to int // positions
 
 	// filterMessages sets these.
-	batches        []*targetBatch
-	removes        []*statepb.RemoveKeys             // of the keys whose lost values have expired
-	leftOut        perdurepb.RecoverMessagesResponse // only what stays out
-	fullAfter      map[string]bool                   // the targets that are full afterwards
-	again          bool                              // some targets need copies of their own, which the next transaction makes
-	awaitsInFlight bool                              // see targetFilter.awaitsInFlight
-
-}
-
-// pollDownstream collects the limits downstream of the messages' targets. It asks other servers, so it comes before the turn.
-func (tx *transaction) pollDownstream(ctx context.Context) {
-	messages := tx.request.GetMessages()[tx.from:tx.to]
-	tx.links, tx.downstream = &linkCapacity{}, make([]downstreamMeta, len(messages))
-	if tx.request.GetOfPublisher() {
-		return
-	}
-	crosses := func(l *perdurepb.Lost) bool { return slices.ContainsFunc(targetsOf(l), statefile.IsOutlet) }
-	tx.links = tx.poller.pollLinks(ctx, tx.leader.Store.Name, slices.ContainsFunc(messages, crosses))
-	lost := make([]store.LostMessage, len(messages))
-	for i, l := range messages {
-		lost[i] = store.LostMessage{Series: l.GetSeries(), Durables: targetsOf(l)}
-		tx.downstream[i] = downstreamMetaOf(tx.links, tx.batch, tx.from+i, lost[i].Durables)
-	}
-	tx.links.pollValues(ctx, tx.downstream)
-	tx.links.pollProgress(ctx, lost)
+	batches      []*targetBatch
+	removes      []*statepb.RemoveKeys             // of the keys whose lost values have expired
+	leftOut      perdurepb.RecoverMessagesResponse // only what stays out
+	refusedAfter map[string]string                 // see recoverCall.refused
+	again        bool                              // some targets need copies of their own, which the next transaction makes
 }
 
 // targetsOf returns the names of a message's durables and outlets.
@@ -61,11 +42,9 @@ func targetsOf(l *perdurepb.Lost) []string {
 
 // filterMessages chooses the targets of each message, and builds the batches. It ends the transaction before a second copy of a message.
 func (tx *transaction) filterMessages(svc *service.Service, st store.Store) {
-	t := newTargetFilter(svc, st, tx.view, tx.links)
-	maps.Copy(t.full, tx.full)
-	t.refusing = slices.Clone(tx.response.Refusing)
-	t.orderBackPressure = slices.Contains(tx.response.Refusing, linkOrderLabel)
-	tx.fullAfter = t.full
+	t := newTargetFilter(svc, st, tx.view)
+	tx.refusedAfter = maps.Clone(tx.refused)
+	refused := &refusals{targetFilter: t, view: tx.view, ends: tx.ends, labels: tx.refusedAfter, onward: map[source]string{}}
 	seen := map[message.ID]bool{}
 	for i := tx.from; i < tx.to; i++ {
 		c, needed := tx.candidateAt(st, i)
@@ -75,8 +54,8 @@ func (tx *transaction) filterMessages(svc *service.Service, st store.Store) {
 			tx.to = i
 		case !tx.request.GetOfPublisher():
 			seen[c.Original()] = true
-			v := t.decide(c)
-			tx.noteLeftOut(t, c, v)
+			v := t.decide(c, refused.refuse)
+			tx.noteLeftOut(c, v)
 			tx.addToBatch(st, i, c, v)
 		case !c.Rest: // the message is an ordinary publish for the durables that match it
 			v := decision{stores: true, ttl: c.ttl}
@@ -86,13 +65,6 @@ func (tx *transaction) filterMessages(svc *service.Service, st store.Store) {
 			tx.addToBatch(st, i, c, v)
 		}
 	}
-	switch { // the next call must know of linkOrderLabel, even if no other target has waited yet
-	case t.orderBackPressure:
-		tx.leftOut.Refusing = addSorted(tx.leftOut.Refusing, linkOrderLabel)
-	case t.full[linkOrderLabel]:
-		tx.leftOut.Full = addSorted(tx.leftOut.Full, linkOrderLabel)
-	}
-	tx.awaitsInFlight = t.awaitsInFlight
 }
 
 // candidateAt returns a message with the targets that still need it.
@@ -117,10 +89,9 @@ func (tx *transaction) candidateAt(st store.Store, i int) (c candidate, needed b
 	}
 	l.Keys = st.KeysOf(tx.batch, i, l.Durables)
 	l, needed = st.Due(l)
-	body, _ := tx.batch.Body(i) // validate has checked it. The message takes at least so many bytes
 	ttl, at, _ := tx.batch.Control(i)
-	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, deliverAt: at, bytes: uint64(len(body)), successors: given.GetSuccessors()}
-	c.deadLetterRoutes, c.downstream = map[string][]string{}, tx.downstream[i-tx.from]
+	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, deliverAt: at, successors: given.GetSuccessors()}
+	c.deadLetterRoutes, c.deadLetteredFrom = map[string][]string{}, deadLetteredFrom(tx.batch, i, l.Durables)
 	for name, queues := range given.GetLetters() {
 		c.deadLetterRoutes[name] = queues.GetDurables()
 	}
@@ -128,16 +99,12 @@ func (tx *transaction) candidateAt(st store.Store, i int) (c candidate, needed b
 }
 
 // noteLeftOut handles the targets that do not get a message with the others.
-func (tx *transaction) noteLeftOut(t *targetFilter, c candidate, v decision) {
+func (tx *transaction) noteLeftOut(c candidate, v decision) {
 	left := &tx.leftOut
 	for _, p := range v.targets {
 		switch {
 		case p.why == whyMissing:
-			left.Missing = addSorted(left.Missing, t.blockerLabel(p))
-		case p.why == whyFull && p.refuses:
-			left.Refusing = addSorted(left.Refusing, t.blockerLabel(p))
-		case p.why == whyFull:
-			left.Full = addSorted(left.Full, t.blockerLabel(p))
+			left.Missing = addSorted(left.Missing, targetLabel(p.name, tx.virtual))
 		case p.why == whyOwnCopy:
 			tx.again = true
 		case p.deletes:
@@ -147,7 +114,7 @@ func (tx *transaction) noteLeftOut(t *targetFilter, c candidate, v decision) {
 	if v.has(whyMissing) {
 		left.Unwanted++
 	}
-	if v.has(whyFull) {
+	if v.has(whyRefused) {
 		left.NoRoom++
 	}
 	if v.has(whyExpired) {
@@ -177,11 +144,14 @@ func (tx *transaction) handleRefusal(ctx context.Context, r store.Result) error 
 			target = targetLabel(d.Name(), tx.virtual)
 		}
 	})
-	if err == nil && (tx.request.GetOfPublisher() || tx.full[target]) {
+	if err != nil {
+		return err
+	}
+	if _, again := tx.refused[target]; again || tx.request.GetOfPublisher() {
 		return fault.OfResult(r)
 	}
-	tx.full[target] = true
-	return err
+	tx.refused[target] = qualifiedLabel(target, tx.leader.Store.Name) + " is full; raise its limit, or make room"
+	return nil
 }
 
 func (tx *transaction) countStored(firsts []message.ID) {
@@ -197,6 +167,12 @@ func (tx *transaction) countStored(firsts []message.ID) {
 func (tx *transaction) countLeftOut() {
 	a, left := tx.response, &tx.leftOut
 	a.Unwanted, a.NoRoom, a.Expired = a.Unwanted+left.Unwanted, a.NoRoom+left.NoRoom, a.Expired+left.Expired
-	a.Missing, a.Full, a.Refusing = addSorted(a.Missing, left.Missing...), addSorted(a.Full, left.Full...), addSorted(a.Refusing, left.Refusing...)
-	tx.full = tx.fullAfter
+	a.Missing = addSorted(a.Missing, left.Missing...)
+	tx.refused = tx.refusedAfter
+	for label, cause := range tx.refused {
+		a.Full = addSorted(a.Full, label)
+		if cause != "" && len(a.Causes) < maxCauses {
+			a.Causes = addSorted(a.Causes, cause)
+		}
+	}
 }

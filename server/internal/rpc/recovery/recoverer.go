@@ -34,7 +34,7 @@ func New(o Options) *Recoverer {
 	dryRunCall.Serve(r.Peers, r.onDryRun)
 	linkPositionsCall.Serve(r.Peers, r.onLinkPositions)
 	republishedCall.Serve(r.Peers, r.onRepublished)
-	capacityCall.Serve(r.Peers, r.onCapacity)
+	pathEndsCall.Serve(r.Peers, r.onPathEnds)
 	markRecoveredCall.Serve(r.Peers, r.onMarkRecovered)
 	return r
 }

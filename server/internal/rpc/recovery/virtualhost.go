@@ -3,8 +3,11 @@ package recovery
 import (
 	"slices"
 
+	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/message"
+	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -38,12 +41,17 @@ func isServerNamed(durable string) bool {
 	return queue != "" && topology.Reserved(queue)
 }
 
-// queueIndex finds the present durable of a queue that was declared again. Its keys are the durables' names without their ids.
-type queueIndex map[string]string
+// queueIndex finds the present durable of a queue that was declared again.
+type queueIndex struct {
+	byStem map[string]string // the keys are the durables' names without their ids
+	ids    map[string]bool
+}
+
+func newQueueIndex() queueIndex { return queueIndex{map[string]string{}, map[string]bool{}} }
 
 // indexQueues returns the index of a store's queues.
 func indexQueues(svc *service.Service, st store.Store) queueIndex {
-	index := queueIndex{}
+	index := newQueueIndex()
 	svc.Durables(st.ID(), func(d store.Durable) bool {
 		index.add(d.Name())
 		return true
@@ -54,14 +62,33 @@ func indexQueues(svc *service.Service, st store.Store) queueIndex {
 func (index queueIndex) add(durable string) {
 	queue := queueOf(durable)
 	key := queuename.Stem(queue)
-	if _, twice := index[key]; twice || queue == "" || len(key) >= queuename.MaxStem {
+	index.ids[queuename.IDOf(durable)] = true
+	if _, twice := index.byStem[key]; twice || queue == "" || len(key) >= queuename.MaxStem {
 		durable = ""
 	}
-	index[key] = durable
+	index.byStem[key] = durable
 }
 
 // durableOf returns the durable of a queue. It returns "" if there is none, if there are two, or if the name may be truncated.
-func (index queueIndex) durableOf(queue string) string { return index[queuename.Stem(queue)] }
+func (index queueIndex) durableOf(queue string) string { return index.byStem[queuename.Stem(queue)] }
+
+// awaitedBy returns the id of the present queue that a dead-letter buffer waits for, or "".
+func (index queueIndex) awaitedBy(x deadletter.Buffer) string {
+	if x.ToID == "" || index.ids[x.ToID] {
+		return x.ToID
+	}
+	return queuename.IDOf(index.durableOf(x.To))
+}
+
+// deadLetteredFrom returns the durable in which a message of a virtual host's dead-letter store has died, or "".
+func deadLetteredFrom(b message.Batch, i int, durables []string) string {
+	if !slices.Contains(durables, realm.LettersDurable) {
+		return ""
+	}
+	values := b.HeaderValues(message.HeaderDurable)
+	name, _ := values.Value(i)
+	return string(name)
+}
 
 // virtualHostStores returns the stores of the virtual host whose messages or dead letters a store has, or "".
 func virtualHostStores(v *catalog.View, name string) (messages, letters string) {

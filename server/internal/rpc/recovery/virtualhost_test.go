@@ -11,7 +11,7 @@ import (
 const oldID, newID = "tej7m2ec6e-2", "uej7m2ec6e-7"
 
 func TestQueuesKeepTheirNames(t *testing.T) {
-	queues, index := []string{"a", "_a", "a#b", "a#" + oldID, "durable a"}, queueIndex{}
+	queues, index := []string{"a", "_a", "a#b", "a#" + oldID, "durable a"}, newQueueIndex()
 	for _, queue := range queues {
 		index.add(queuename.Durable(queue, newID))
 	}
@@ -23,14 +23,14 @@ func TestQueuesKeepTheirNames(t *testing.T) {
 		if got := index.durableOf(queueOf(old)); got != queuename.Durable(queue, newID) {
 			t.Errorf("the messages of %s go to %q", queue, got)
 		}
-		if got := (&pendingDeadLetters{byName: index}).targetOf(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
+		if got := index.awaitedBy(deadletter.Buffer{To: queue, ToID: oldID}); got != newID {
 			t.Errorf("the dead letters for %s go to %q", queue, got)
 		}
 	}
 }
 
 func TestQueueIndexDoesNotGuess(t *testing.T) {
-	long, index := strings.Repeat("x", queuename.MaxStem), queueIndex{}
+	long, index := strings.Repeat("x", queuename.MaxStem), newQueueIndex()
 	for _, queue := range []string{"a", "twice", long, long[1:]} {
 		index.add(queuename.Durable(queue, newID))
 	}
