@@ -129,7 +129,7 @@ func (l *Bounded) admit(conn net.Conn) (c, instead *boundedConn) {
 		if !l.mu.full {
 			l.mu.full = true
 			l.logger.Warn("too many connections: further ones are refused until others end; allow the process more open files "+
-				"(ulimit -n, or LimitNOFILE of systemd), and at least 128 KiB of its memory limit for each connection", "most", l.most)
+				"(ulimit -n, or LimitNOFILE of systemd), and at least 256 KiB of its memory limit for each connection", "most", l.most)
 		}
 		if instead = l.surplus(c.host); instead == nil {
 			return nil, nil

@@ -54,7 +54,7 @@ func (l Limit) percent(n uint64) uint64 { return l.Bytes / 100 * n }
 // The memory that a server must have for each of the things that clients can keep open. Each leaves room for the others, and for messages.
 const (
 	PerStream     = 64 << 10
-	PerConnection = 128 << 10
+	PerConnection = 256 << 10 // so that connections take at most a quarter
 	PerWaiting    = 256 << 10 // a request over HTTP that waits
 )
 
