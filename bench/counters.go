@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // Counts are the sums of the counters that all servers keep.
@@ -66,13 +67,13 @@ func (c *counters) gone(name string) {
 }
 
 // admin returns the client that asks servers for their counters.
-func (r *run) admin() (*client.Admin, error) {
+func (r *run) admin() (*admin.Client, error) {
 	if r.asking == nil {
 		c, err := r.connect("bench-status")
 		if err != nil {
 			return nil, err
 		}
-		r.asking = c.Admin()
+		r.asking = admin.New(c)
 	}
 	return r.asking, nil
 }

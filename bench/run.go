@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // usagePoll is how often the memory of the servers is sampled.
@@ -34,7 +35,7 @@ type run struct {
 	watching   sync.WaitGroup
 	watched    context.CancelFunc
 
-	asking   *client.Admin // see admin
+	asking   *admin.Client // see admin
 	counters counters
 
 	mu      sync.Mutex

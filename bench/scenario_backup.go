@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // turns is how often the scenario measures without and with a running backup. It
@@ -59,7 +59,7 @@ func backup(r *run) (*Figures, error) {
 // backingUp is the state and the result of a backup scenario.
 type backingUp struct {
 	r       *run
-	admin   *client.Admin
+	admin   *admin.Client
 	cluster string
 	number  atomic.Int64 // of turns
 	rates   [2]float64   // messages a second without and with backups; sums over the turns
@@ -139,7 +139,7 @@ func (b *backingUp) turn(with bool) error {
 func (b *backingUp) again(ctx context.Context, whole chan<- struct{}) error {
 	for first := true; ; first = false {
 		began := time.Now()
-		_, err := b.admin.SaveCluster(ctx, b.cluster, client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return counted{&b.bytes}, nil }})
+		_, err := b.admin.SaveCluster(ctx, b.cluster, admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return counted{&b.bytes}, nil }})
 		b.seconds += time.Since(began).Seconds()
 		if ctx.Err() != nil {
 			return nil

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // lagPoll is how often servers are asked for their position. Each answer costs them a
@@ -90,7 +91,7 @@ func (r *run) rates(more map[string]float64, name string, messages int64, took t
 // lagWatch records how many entries followers are behind.
 type lagWatch struct {
 	r           *run
-	admin       *client.Admin
+	admin       *admin.Client
 	lags        []uint64 // one for each follower in each sample
 	first, last uint64   // commit index of the leader
 	voters      int

@@ -7,10 +7,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"sync"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // ClientInfo describes a client that publishes, subscribes, takes or browses.
@@ -55,7 +54,7 @@ func clientID(process uint64) string {
 // Clients lists the clients of all servers, by name. Servers that are down have none. If another server does
 // not answer, Clients returns the list of the others beside the error.
 func (a *Admin) Clients(ctx context.Context) ([]ClientInfo, error) {
-	answers, err := eachServer(ctx, a, "list clients", rpc(perdurepb.AdminClient.ListClients, &perdurepb.ListClientsRequest{}))
+	answers, err := route.EachServer(ctx, a.c.router, "list clients", route.RPC(perdurepb.AdminClient.ListClients, &perdurepb.ListClientsRequest{}))
 	var list []ClientInfo
 	at := map[uint64]int{} // by process
 	for _, r := range answers {
@@ -84,48 +83,4 @@ func (a *Admin) Clients(ctx context.Context) ([]ClientInfo, error) {
 		return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Since, b.Since), strings.Compare(a.ID, b.ID))
 	})
 	return list, err
-}
-
-// DisconnectClient ends all streams of a client, which it names by ID or name, and returns how many there were.
-// The client sees ErrDisconnected, and continues at once as after every lost connection. With keepOut,
-// the servers refuse it for that time. They do not remember that after a restart.
-func (a *Admin) DisconnectClient(ctx context.Context, client string, keepOut time.Duration) (streams uint64, err error) {
-	if keepOut < 0 {
-		return 0, refusal(ErrInvalidArgument, nil, "keep out for %v: it cannot be negative", keepOut)
-	}
-	answers, err := eachServer(ctx, a, "disconnect client",
-		rpc(perdurepb.AdminClient.DisconnectClient, &perdurepb.DisconnectClientRequest{Client: client, RefuseMs: uint64(keepOut.Milliseconds())}))
-	for _, r := range answers {
-		streams += r.Streams
-	}
-	return streams, err
-}
-
-// eachServer calls every server that is up, and returns the answers in the order of the servers' ids.
-func eachServer[R any](ctx context.Context, a *Admin, what string, call adminCall[R]) ([]R, error) {
-	first, err := ask(ctx, a.c.router, what, reads, listServers)
-	if err != nil {
-		return nil, err
-	}
-	servers := slices.DeleteFunc(first.Servers, func(s *perdurepb.ServerStatus) bool { return !s.Up || s.Client == "" })
-	answers, errs := make([]R, len(servers)), make([]error, len(servers))
-	var wg sync.WaitGroup
-	for i, s := range servers {
-		wg.Go(func() {
-			ctx, cancel := context.WithTimeout(ctx, statusTimeout)
-			defer cancel()
-			answers[i], _, errs[i] = askAt(ctx, a.c.router, s.Client, call)
-			if errs[i] != nil {
-				errs[i] = during(errs[i], "%s at server %s", what, s.Name)
-			}
-		})
-	}
-	wg.Wait()
-	var out []R
-	for i := range answers {
-		if errs[i] == nil {
-			out = append(out, answers[i])
-		}
-	}
-	return out, errors.Join(errs...)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -72,8 +73,8 @@ func (a *Admin) DeadLetters(ctx context.Context, store string, which Letters) it
 	return func(yield func(DeadLetter, error) bool) {
 		f := which.filter()
 		for {
-			r, err := ask(ctx, a.c.router, "list dead letters", reads,
-				rpc(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}))
+			r, err := route.Ask(ctx, a.c.router, "list dead letters", route.Reads,
+				route.RPC(perdurepb.AdminClient.DeadLetters, &perdurepb.DeadLettersRequest{Store: store, Which: f, Content: which.Content}))
 			if err != nil {
 				yield(DeadLetter{}, err)
 				return
@@ -141,8 +142,8 @@ func (a *Admin) RedriveDeadLetters(ctx context.Context, store string, which Lett
 	result, lost := &Redriven{}, map[[2]string]int{}
 	f := which.filter()
 	for {
-		r, err := ask(ctx, a.c.router, "redrive dead letters", repeats,
-			rpc(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}))
+		r, err := route.Ask(ctx, a.c.router, "redrive dead letters", route.Repeats,
+			route.RPC(perdurepb.AdminClient.RedriveDeadLetters, &perdurepb.RedriveDeadLettersRequest{Store: store, Which: f, Endpoint: endpoint}))
 		if err != nil {
 			return result, err
 		}
@@ -171,7 +172,7 @@ func (a *Admin) PurgeDeadLetters(ctx context.Context, store string, which Letter
 	f := which.filter()
 	for {
 		request := &perdurepb.PurgeDeadLettersRequest{Store: store, Which: f}
-		r, err := ask(ctx, a.c.router, "purge dead letters", repeats, rpc(perdurepb.AdminClient.PurgeDeadLetters, request))
+		r, err := route.Ask(ctx, a.c.router, "purge dead letters", route.Repeats, route.RPC(perdurepb.AdminClient.PurgeDeadLetters, request))
 		if err != nil {
 			return letters, err
 		}

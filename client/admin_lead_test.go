@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func (s *fakeServer) LeadCluster(ctx context.Context, r *perdurepb.LeadClusterRequest) (*perdurepb.LeadClusterResponse, error) {
@@ -26,7 +27,7 @@ func TestLeadCluster(t *testing.T) {
 			}
 			return nil, refuse(perdurepb.Reason_REASON_NOT_LEADER, leader)
 		}
-		if l, err := c.Admin().LeadCluster(t.Context(), "main", "main-3"); err != nil || l.Server != "s3" {
+		if l, err := admin.New(c).LeadCluster(t.Context(), "main", "main-3"); err != nil || l.Server != "s3" {
 			t.Errorf("led by %+v: %v", l, err)
 		}
 	})

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -135,13 +136,13 @@ func TestRaiseLevels(t *testing.T) {
 
 func testRaiseLevels(t *testing.T) {
 	r := startRoom(t)
-	if _, err := r.c.Admin().RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
+	if _, err := admin.New(r.c).RaiseLevel(r.ctx, "other"); !errors.Is(err, client.ErrNoSuchCluster) {
 		t.Errorf("another cluster: %v", err)
 	}
 	for range 2 {
-		got, err := r.c.Admin().RaiseLevels(r.ctx)
+		got, err := admin.New(r.c).RaiseLevels(r.ctx)
 		r.check(err)
-		if want := []client.Raised{{Before: 5, Level: 5}, {Cluster: "main", Before: 5, Level: 5}}; !slices.Equal(got, want) {
+		if want := []admin.Raised{{Before: 5, Level: 5}, {Cluster: "main", Before: 5, Level: 5}}; !slices.Equal(got, want) {
 			t.Errorf("raised %v, want %v", got, want)
 		}
 		r.wantLevels(5, 5, 5)

@@ -8,10 +8,12 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // ErrNoSuchLink means that the realm has no link of that name. It matches [ErrNotFound].
-var ErrNoSuchLink = newSentinel("NO_SUCH_LINK", "no such link")
+var ErrNoSuchLink = clienterr.Sentinel("NO_SUCH_LINK", "no such link")
 
 // LinkStatus describes a pair of a link: one of its sources with one of its destinations.
 type LinkStatus struct {
@@ -70,23 +72,8 @@ func (a *Admin) ResumeLink(ctx context.Context, link string) (warnings []string,
 	return a.pauseLink(ctx, "resume link", &perdurepb.PauseLinkRequest{Link: link})
 }
 
-// HoldLinks pauses links for 30 seconds, as package backup does. holder is a random number. A later call with the same one replaces
-// the list, and starts the time again. The pauses of PauseLink and of other holders do not change.
-//
-// Each server keeps the hold in its memory. So one that does not answer or restarts may let messages cross, which is no error.
-func (a *Admin) HoldLinks(ctx context.Context, holder uint64, links []string) error {
-	const what = "hold links"
-	servers, err := a.everyServer(ctx, what, "")
-	if err != nil {
-		return err
-	}
-	call := rpc(perdurepb.AdminClient.HoldLinks, &perdurepb.HoldLinksRequest{Holder: holder, Links: links})
-	_, _, err = askServers(ctx, a.c.router, what, servers, func(namedServer) adminCall[*perdurepb.HoldLinksResponse] { return call })
-	return err
-}
-
 func (a *Admin) pauseLink(ctx context.Context, what string, request *perdurepb.PauseLinkRequest) ([]string, error) {
-	r, err := ask(ctx, a.c.router, what, repeats, rpc(perdurepb.AdminClient.PauseLink, request))
+	r, err := route.Ask(ctx, a.c.router, what, route.Repeats, route.RPC(perdurepb.AdminClient.PauseLink, request))
 	return r.GetWarnings(), err
 }
 

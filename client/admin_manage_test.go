@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -46,7 +47,7 @@ func TestManaging(t *testing.T) {
 	}
 
 	run("endpoints", func(ctx context.Context, t *testing.T, c, other *client.Client) {
-		a := c.Admin()
+		a := admin.New(c)
 		before, err := a.GetRealm(ctx, 0)
 		if err != nil {
 			t.Fatal(err)
@@ -92,7 +93,7 @@ func TestManaging(t *testing.T) {
 	})
 
 	run("durables", func(ctx context.Context, t *testing.T, c, other *client.Client) {
-		a := c.Admin()
+		a := admin.New(c)
 		_, err := c.Subscribe(ctx, "default", client.Durable("d"), client.MustExist())
 		check(t, "subscribe to no durable", err, client.ErrNoSuchDurable)
 		for i := range 3 {
@@ -149,7 +150,7 @@ func TestManaging(t *testing.T) {
 	})
 
 	run("clients", func(ctx context.Context, t *testing.T, c, other *client.Client) {
-		a := c.Admin()
+		a := admin.New(c)
 		s, err := c.Subscribe(ctx, "default", client.Durable("gone"))
 		if err != nil {
 			t.Fatal(err)
@@ -207,7 +208,7 @@ func TestManaging(t *testing.T) {
 
 	// Durables follow their template. One that expires says when.
 	run("template", func(ctx context.Context, t *testing.T, c, _ *client.Client) {
-		a := c.Admin()
+		a := admin.New(c)
 		must[bool](t)(a.EnsureEndpoint(ctx, client.Endpoint{Name: "e2", Cluster: "main"}))
 		r, err := a.GetRealm(ctx, 0)
 		if err != nil {
@@ -235,7 +236,7 @@ func TestManaging(t *testing.T) {
 	})
 
 	run("static", func(ctx context.Context, t *testing.T, c, _ *client.Client) {
-		a := c.Admin()
+		a := admin.New(c)
 		must[bool](t)(a.EnsureEndpoint(ctx, client.Endpoint{Name: "e1", Cluster: "main"}))
 		r, err := a.GetRealm(ctx, 0)
 		if err != nil {

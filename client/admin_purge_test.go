@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -47,7 +48,7 @@ endpoints: [{name: flights, store: flights}]
 	if err != nil {
 		t.Fatal(err)
 	}
-	n, err := c.Admin().PurgeDurable(t.Context(), "flights", "latest", s.LastID-(keys-purged))
+	n, err := admin.New(c).PurgeDurable(t.Context(), "flights", "latest", s.LastID-(keys-purged))
 	if err != nil || n != purged {
 		t.Fatalf("%d keys were purged, want %d: %v", n, purged, err)
 	}
@@ -113,9 +114,9 @@ func (r *purgeRig) receive(s *client.Subscription, want message.ID) client.Deliv
 	return d
 }
 
-func (r *purgeRig) purge(store, durable string, ids ...message.ID) client.Purged {
+func (r *purgeRig) purge(store, durable string, ids ...message.ID) admin.Purged {
 	r.t.Helper()
-	return must[client.Purged](r.t)(r.c.Admin().PurgeMessages(r.ctx, store, durable, client.Selection{IDs: ids}))
+	return must[admin.Purged](r.t)(admin.New(r.c).PurgeMessages(r.ctx, store, durable, admin.Selection{IDs: ids}))
 }
 
 func (r *purgeRig) browse(store, durable string, opts ...client.BrowseOption) (ids []message.ID) {
@@ -151,14 +152,14 @@ func testPurgeMessages(t *testing.T) {
 	r.publish("orders", blank(1)...)
 	holder := r.subscribe("orders", "billing")
 	held := r.receive(holder, 1)
-	r.check(r.c.Admin().PauseDurable(r.ctx, "orders", "billing"))
+	r.check(admin.New(r.c).PauseDurable(r.ctx, "orders", "billing"))
 	r.publish("orders", blank(999)...)
 
 	r.purge("orders", "billing", 1000, 1, 500)
 	r.check(held.AckSync(r.ctx))
 	r.check(holder.Close(r.ctx))
 	r.servers.Kill(r.servers.Leader())
-	r.check(r.c.Admin().ResumeDurable(r.ctx, "orders", "billing"))
+	r.check(admin.New(r.c).ResumeDurable(r.ctx, "orders", "billing"))
 	if free := r.browse("orders", "billing", client.Free()); len(free) != 997 {
 		t.Errorf("the next leader has %d free messages", len(free))
 	}
@@ -226,9 +227,9 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 	})
 	run("delayed, full and read-only", func(t *testing.T, r *purgeRig) {
 		r.publish("full", &message.Message{DeliverAt: time.Now().Add(time.Hour)}, &message.Message{}, &message.Message{})
-		must[*client.Switched](t)(r.c.Admin().SetReadOnly(r.ctx, "main", "full", true))
+		must[*admin.Switched](t)(admin.New(r.c).SetReadOnly(r.ctx, "main", "full", true))
 		r.purge("full", "d", 1, 3)
-		must[*client.Switched](t)(r.c.Admin().SetReadOnly(r.ctx, "main", "full", false))
+		must[*admin.Switched](t)(admin.New(r.c).SetReadOnly(r.ctx, "main", "full", false))
 		r.publish("full", blank(2)...)
 		r.has("full", "d", 2, 4, 5)
 		if d := r.durable("full", "d"); d.Delayed != 0 {
@@ -252,27 +253,27 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 		r.check(s.Close(r.ctx))
 	})
 	run("the most ids, and a rewind", func(t *testing.T, r *purgeRig) {
-		r.publish("kept", blank(client.MaxPurged+2)...)
+		r.publish("kept", blank(admin.MaxPurged+2)...)
 		all := r.browse("kept", "d")
-		if got := r.purge("kept", "d", all[1:client.MaxPurged+1]...); got.Messages != client.MaxPurged {
+		if got := r.purge("kept", "d", all[1:admin.MaxPurged+1]...); got.Messages != admin.MaxPurged {
 			t.Errorf("%+v", got)
 		}
-		must[message.ID](t)(r.c.Admin().RewindDurable(r.ctx, "kept", "d", client.FromID(client.MaxPurged)))
-		r.purge("kept", "d", client.MaxPurged+2) // it waits for the replay
-		r.has("kept", "d", 1, client.MaxPurged, client.MaxPurged+1)
-		_, err := r.c.Admin().PurgeMessages(r.ctx, "kept", "d", client.Selection{IDs: all})
+		must[message.ID](t)(r.c.Admin().RewindDurable(r.ctx, "kept", "d", client.FromID(admin.MaxPurged)))
+		r.purge("kept", "d", admin.MaxPurged+2) // it waits for the replay
+		r.has("kept", "d", 1, admin.MaxPurged, admin.MaxPurged+1)
+		_, err := admin.New(r.c).PurgeMessages(r.ctx, "kept", "d", admin.Selection{IDs: all})
 		check(t, "too many ids", err, client.ErrInvalidArgument)
 	})
 	run("refusals", func(t *testing.T, r *purgeRig) {
 		withGaps(r)
 		r.publish("keyed", blank(1)...)
 		for _, ids := range [][]message.ID{nil, {0, 2}, {2, 6}} {
-			_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: ids})
+			_, err := admin.New(r.c).PurgeMessages(r.ctx, "full", "d", admin.Selection{IDs: ids})
 			check(t, fmt.Sprint("the ids ", ids), err, client.ErrInvalidArgument)
 		}
-		_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "none", client.Selection{IDs: []message.ID{2}})
+		_, err := admin.New(r.c).PurgeMessages(r.ctx, "full", "none", admin.Selection{IDs: []message.ID{2}})
 		check(t, "an unknown durable", err, client.ErrNoSuchDurable)
-		_, err = r.c.Admin().PurgeMessages(r.ctx, "full", "d", client.Selection{IDs: []message.ID{2}, Lineage: r.purge("keyed", "d", 1).Lineage})
+		_, err = admin.New(r.c).PurgeMessages(r.ctx, "full", "d", admin.Selection{IDs: []message.ID{2}, Lineage: r.purge("keyed", "d", 1).Lineage})
 		check(t, "the lineage of another store", err, client.ErrEpochChanged)
 		for _, err = range r.c.Browse(r.ctx, "full", client.Free()) {
 			break
@@ -282,26 +283,26 @@ func TestPurgeMessagesEverywhere(t *testing.T) {
 	})
 	run("a restart, a suspension and a restore", func(t *testing.T, r *purgeRig) {
 		withGaps(r)
-		which := client.Selection{IDs: []message.ID{2}, Lineage: r.purge("full", "d", 4).Lineage}
+		which := admin.Selection{IDs: []message.ID{2}, Lineage: r.purge("full", "d", 4).Lineage}
 		r.servers.Kill("s1")
 		r.servers.Restart("s1")
 		r.has("full", "d", 2, 5)
-		must[*client.Suspension](t)(r.c.Admin().SuspendCluster(r.ctx, "main"))
-		impatient := r.servers.Connect(t, client.WithRetry(client.RetryNever)).Admin()
+		must[*admin.Suspension](t)(admin.New(r.c).SuspendCluster(r.ctx, "main"))
+		impatient := admin.New(r.servers.Connect(t, client.WithRetry(client.RetryNever)))
 		r.until("the suspended cluster refuses", func() bool {
 			_, err := impatient.PurgeMessages(r.ctx, "full", "d", which)
 			return errors.Is(err, client.ErrSuspended)
 		})
 		var file bytes.Buffer
 		out := func() (io.Writer, error) { file.Reset(); return &file, nil }
-		must[*client.SavedState](t)(r.c.Admin().SaveCluster(r.ctx, "main", client.SaveRequest{Stores: []string{"full"}, Out: out}))
+		must[*admin.SavedState](t)(admin.New(r.c).SaveCluster(r.ctx, "main", admin.SaveRequest{Stores: []string{"full"}, Out: out}))
 		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }
-		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+		r.check(admin.New(r.c).ResumeCluster(r.ctx, "main"))
 		r.purge("full", "d", 5) // so the load changes the store
-		must[*client.Suspension](t)(r.c.Admin().SuspendCluster(r.ctx, "main"))
-		must[*client.LoadedState](t)(r.c.Admin().LoadCluster(r.ctx, "main", client.LoadRequest{Open: open, Replace: true}))
-		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
-		_, err := r.c.Admin().PurgeMessages(r.ctx, "full", "d", which)
+		must[*admin.Suspension](t)(admin.New(r.c).SuspendCluster(r.ctx, "main"))
+		must[*admin.LoadedState](t)(admin.New(r.c).LoadCluster(r.ctx, "main", admin.LoadRequest{Open: open, Replace: true}))
+		r.check(admin.New(r.c).ResumeCluster(r.ctx, "main"))
+		_, err := admin.New(r.c).PurgeMessages(r.ctx, "full", "d", which)
 		check(t, "a lineage from before the restore", err, client.ErrEpochChanged)
 		r.has("full", "d", 2, 5)
 		r.purge("full", "d", 2)
@@ -334,7 +335,7 @@ func testSubscriberPositions(t *testing.T) {
 	at(5, 0)
 	r.check(got[3].AckSync(r.ctx))
 	at(5, 4)
-	r.check(r.c.Admin().PauseDurable(r.ctx, "orders", "billing"))
+	r.check(admin.New(r.c).PauseDurable(r.ctx, "orders", "billing"))
 	r.check(got[1].NackAfter(time.Hour))
 	r.check(got[0].AckSync(r.ctx))
 	at(5, 1)

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func (s *fakeServer) SetReadOnly(ctx context.Context, r *perdurepb.SetReadOnlyRequest) (*perdurepb.SetReadOnlyResponse, error) {
@@ -72,7 +73,7 @@ func TestSetReadOnly(t *testing.T) {
 				return &perdurepb.SetReadOnlyResponse{Until: until.Format(time.RFC3339), Warnings: []string{"x"}}, nil
 			}
 		})
-		r, err := c.Admin().SetReadOnly(t.Context(), "main", "orders", true)
+		r, err := admin.New(c).SetReadOnly(t.Context(), "main", "orders", true)
 		if err != nil || !r.Until.Equal(until) || len(r.Warnings) != 1 {
 			t.Errorf("%+v, %v", r, err)
 		}

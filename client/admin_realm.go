@@ -2,48 +2,11 @@ package client
 
 import (
 	"context"
-	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
-
-// Held describes the messages that a deletion deletes.
-type Held struct {
-	Messages uint64        `json:"messages"` // in stores
-	Bytes    uint64        `json:"bytes"`    // of these
-	Pending  uint64        `json:"pending"`  // on durables
-	Dynamic  []HeldDurable `json:"dynamic_durables,omitempty"`
-	Unknown  string        `json:"unknown,omitempty"` // why the messages are not known
-	// UpTo means that rules get tighter. The numbers are upper bounds then.
-	UpTo bool `json:"up_to,omitempty"`
-	// Stays means that nothing is deleted: the definition has not adopted the durable, which a
-	// subscriber created.
-	Stays bool `json:"stays,omitempty"`
-}
-
-// HeldDurable is a durable that a subscriber created, in a store that would be deleted.
-type HeldDurable struct {
-	Name    string `json:"name"`
-	Pending uint64 `json:"pending"`
-}
-
-// Any reports whether the deletion deletes messages, or may delete some.
-func (h *Held) Any() bool {
-	return h != nil && (h.Unknown != "" || h.Messages > 0 || h.Pending > 0)
-}
-
-func heldOf(c *perdurepb.Change) *Held {
-	pb := c.GetHolds()
-	if pb == nil {
-		return nil
-	}
-	h := &Held{Messages: pb.Messages, Bytes: pb.Bytes, Pending: pb.Pending, Unknown: pb.Unknown, Stays: pb.Stays}
-	h.UpTo = c.GetAction() == "update" || c.GetAction() == "create" // the latter adopts a durable
-	for _, d := range pb.Dynamic {
-		h.Dynamic = append(h.Dynamic, HeldDurable{Name: d.Name, Pending: d.Pending})
-	}
-	return h
-}
 
 // DeleteOption is an option of ApplyRealm and ChangeDurable.
 type DeleteOption struct{}
@@ -67,101 +30,128 @@ func AllowOpen() ApplyOption {
 
 // EditOption configures ApplyRealm, ChangeCoreServers and RemoveServer while the realm has an edit lock.
 type EditOption struct {
-	owner  string
-	ignore bool
+	Owner      string
+	IgnoreLock bool
 }
 
 // AsOwner makes a change in the name of an owner of the edit lock: see LockRealm.
-func AsOwner(owner string) EditOption { return EditOption{owner: owner} }
+func AsOwner(owner string) EditOption { return EditOption{Owner: owner} }
 
 // IgnoreLock makes a change although another owner holds the edit lock. The lock remains.
-func IgnoreLock() EditOption { return EditOption{ignore: true} }
+func IgnoreLock() EditOption { return EditOption{IgnoreLock: true} }
 
 func (o EditOption) applyTo(r *applyRequest) {
-	if o.ignore {
+	if o.IgnoreLock {
 		r.IgnoreLock = true
 	} else {
-		r.Owner = o.owner
+		r.Owner = o.Owner
 	}
 }
 
-func (o EditOption) changeCore(r *perdurepb.ChangeCoreServersRequest) {
-	if o.ignore {
-		r.IgnoreLock = true
-	} else {
-		r.Owner = o.owner
+// Plan lists what applying a definition would change, or has changed.
+type Plan struct {
+	// Revision is the current revision in a plan, and the new revision after
+	// ApplyRealm.
+	Revision uint64    `json:"revision"`
+	Changes  []Change  `json:"changes"`
+	Warnings []Problem `json:"warnings"`
+	// Unfinished has the clusters that still work with an earlier revision after ApplyRealm. The warnings say why.
+	Unfinished []string `json:"unfinished,omitempty"`
+	// Unadministered has the clusters on which the definition does not give administer to the caller. Only PlanRealm sets it.
+	Unadministered []string `json:"-"`
+	// LockedOut is the caller's user, if that could not change the realm under the definition. Only PlanRealm sets it.
+	LockedOut string `json:"-"`
+}
+
+// ApplyOption configures ApplyRealm.
+type ApplyOption interface {
+	applyTo(*applyRequest)
+}
+
+type applyRequest struct {
+	*perdurepb.ApplyRealmRequest
+	allowDelete bool
+}
+
+type applyOption func(*applyRequest)
+
+func (f applyOption) applyTo(r *applyRequest) { f(r) }
+
+// IfRevision applies the definition only if the newest revision is the given one;
+// otherwise the error is ErrRevisionConflict. Revision 0 means that no definition
+// has been applied yet.
+func IfRevision(revision uint64) ApplyOption {
+	return applyOption(func(r *applyRequest) { r.Check, r.ExpectedRevision = true, revision })
+}
+
+// NoWait makes ApplyRealm return as soon as the realm has changed, without waiting
+// until every cluster has applied the change.
+func NoWait() ApplyOption {
+	return applyOption(func(r *applyRequest) { r.NoWait = true })
+}
+
+// ApplyRealm replaces the whole realm definition. Stores and durables that the new definition omits
+// are deleted. If that or a tighter rule would delete messages, or a leader does not answer to count them,
+// the error is ErrWouldDelete, and its Deletes say what would be deleted. The option AllowDelete allows that.
+// A definition that omits the section security of the realm needs the option AllowOpen.
+//
+// ApplyRealm returns when every affected cluster has applied the change. Shortly before ctx ends,
+// it returns with a warning for each cluster that has not. If an affected cluster is suspended, it
+// returns an error. If the connection breaks, ApplyRealm sends the definition again, which changes
+// nothing more; with IfRevision it returns ErrOutcomeUnknown instead.
+func (a *Admin) ApplyRealm(ctx context.Context, document []byte, file string, opts ...ApplyOption) (*Plan, error) {
+	request := &applyRequest{ApplyRealmRequest: &perdurepb.ApplyRealmRequest{Document: document, File: file}}
+	for _, o := range opts {
+		o.applyTo(request)
 	}
-}
-
-// RealmLock is the edit lock of the realm.
-type RealmLock struct {
-	Owner   string    `json:"owner"`
-	Since   time.Time `json:"since"`
-	Expires time.Time `json:"expires"`
-}
-
-func lockOf(pb *perdurepb.RealmLock) *RealmLock {
-	if pb == nil {
-		return nil
+	does := route.Repeats
+	if request.Check {
+		does = route.Once
 	}
-	return &RealmLock{Owner: pb.Owner, Since: timeOf(pb.Since), Expires: timeOf(pb.Expires)}
-}
-
-// timeOf reads a time that a server wrote.
-func timeOf(s string) time.Time {
-	t, _ := time.Parse(time.RFC3339Nano, s) // a time that cannot be read is not known
-	return t
-}
-
-// LockRealm takes the edit lock of the realm for a while, or extends that of the same owner. While
-// the lock is held, changes of the definition and of the core servers end with ErrRealmLocked,
-// unless they are made with AsOwner(owner) or IgnoreLock. owner is a text that people recognise; it
-// is not a secret. With steal, LockRealm also takes the lock from another owner.
-func (a *Admin) LockRealm(ctx context.Context, owner string, lease time.Duration, steal bool) (*RealmLock, error) {
-	request := &perdurepb.LockRealmRequest{Owner: owner, LeaseMs: uint64(max(lease, 0).Milliseconds()), Steal: steal}
-	r, err := ask(ctx, a.c.router, "lock realm", repeats, rpc(perdurepb.AdminClient.LockRealm, request))
+	call := route.RPC(perdurepb.AdminClient.ApplyRealmKeeping, request.ApplyRealmRequest)
+	if request.allowDelete {
+		call = route.RPC(perdurepb.AdminClient.ApplyRealm, request.ApplyRealmRequest)
+	}
+	r, err := route.Ask(ctx, a.c.router, "apply realm", does, call)
 	if err != nil {
 		return nil, err
 	}
-	return lockOf(r.Lock), nil
+	return &Plan{Revision: r.Revision, Changes: clienterr.ChangesOf(r.Changes), Warnings: clienterr.ProblemsOf(r.Warnings), Unfinished: r.Unfinished}, nil
 }
 
-// UnlockRealm ends the edit lock of an owner. With steal, it ends the lock of any owner. It succeeds
-// if there is no lock.
-func (a *Admin) UnlockRealm(ctx context.Context, owner string, steal bool) error {
-	_, err := ask(ctx, a.c.router, "unlock realm", repeats, rpc(perdurepb.AdminClient.UnlockRealm, &perdurepb.UnlockRealmRequest{Owner: owner, Steal: steal}))
-	return err
+// Endpoint is an endpoint that EnsureEndpoint creates.
+type Endpoint struct {
+	Name  string
+	Store string // that it leads to; empty: one with the name of the endpoint
+	// Cluster gets the store if it does not exist. Empty: it must exist.
+	Cluster string
+	// Definition describes a store that is created: the keys of a store in the realm definition,
+	// without its name, such as "retention: {time: 24h}". It does not change a store that exists.
+	Definition string
+	// Templates say which durables clients can create. The default is a standard and a shared one.
+	Templates      []string
+	DefaultDurable string
+	// Subjects are the patterns of the subjects that lead to the endpoint: see Client.PublishTo.
+	Subjects []string
 }
 
-// RealmRevision describes a revision of the realm definition. GetRealm returns its document.
-type RealmRevision struct {
-	Revision  uint64    `json:"revision"`
-	AppliedAt time.Time `json:"applied_at"`
-	File      string    `json:"file"`    // the name that ApplyRealm was given
-	Changes   uint64    `json:"changes"` // from the revision before it
-	Bytes     uint64    `json:"bytes"`   // of the document
-	// Moves says that the revision has moved stores to other clusters. Without it, such a store was deleted, and began empty.
-	Moves bool `json:"moves,omitempty"`
-}
-
-// RealmHistory returns the newest revisions of the realm definition, the newest first. Limit 0 means
-// all.
-func (a *Admin) RealmHistory(ctx context.Context, limit int) ([]RealmRevision, error) {
-	var list []RealmRevision
-	for before := uint64(0); ; {
-		request := &perdurepb.RealmHistoryRequest{Before: before}
-		if limit > 0 {
-			request.Limit = uint32(min(limit-len(list), 1<<20))
-		}
-		r, err := ask(ctx, a.c.router, "realm history", reads, rpc(perdurepb.AdminClient.RealmHistory, request))
-		if err != nil {
-			return nil, err
-		}
-		for _, v := range r.Revisions {
-			list = append(list, RealmRevision{Revision: v.Revision, AppliedAt: timeOf(v.AppliedAt), File: v.File, Changes: v.Changes, Bytes: v.Bytes, Moves: v.Moves})
-		}
-		if before = r.Next; before == 0 || limit > 0 && len(list) >= limit {
-			return list, nil
-		}
+// EnsureEndpoint adds an endpoint to the realm definition, and its store if that is missing. The rest of
+// the definition stays as it is, with its comments. EnsureEndpoint reports whether the endpoint did not
+// exist before. If it exists with other properties, the error is ErrInvalidArgument. Many callers do
+// not conflict: the servers merge their changes.
+//
+// Of the options, NoWait and those about the edit lock are useful here.
+func (a *Admin) EnsureEndpoint(ctx context.Context, e Endpoint, opts ...ApplyOption) (created bool, err error) {
+	edit := &applyRequest{ApplyRealmRequest: &perdurepb.ApplyRealmRequest{}}
+	for _, o := range opts {
+		o.applyTo(edit)
 	}
+	if edit.Check {
+		return false, clienterr.Refusal(ErrInvalidArgument, nil, "EnsureEndpoint cannot depend on a revision")
+	}
+	r, err := route.Ask(ctx, a.c.router, "create endpoint", route.Repeats, route.RPC(perdurepb.AdminClient.EnsureEndpoint, &perdurepb.EnsureEndpointRequest{
+		Name: e.Name, Store: e.Store, Cluster: e.Cluster, Templates: e.Templates, DefaultDurable: e.DefaultDurable, Definition: e.Definition,
+		NoWait: edit.NoWait, Owner: edit.Owner, IgnoreLock: edit.IgnoreLock, Subjects: e.Subjects,
+	}))
+	return r.GetCreated(), err
 }

@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func (s *fakeServer) ApplyRealmKeeping(ctx context.Context, r *perdurepb.ApplyRealmRequest) (*perdurepb.ApplyRealmResponse, error) {
@@ -86,7 +87,7 @@ func TestRealmHistoryPages(t *testing.T) {
 			return answer, nil
 		}
 		for limit, want := range map[int]int{0: 6, 1: 1, 3: 3, 9: 6} {
-			list, err := c.Admin().RealmHistory(t.Context(), limit)
+			list, err := admin.New(c).RealmHistory(t.Context(), limit)
 			if err != nil || len(list) != want || list[0].Revision != 7 || list[0].AppliedAt.Day() != 2 {
 				t.Errorf("limit %d: %v, %v", limit, list, err)
 			}
@@ -104,11 +105,11 @@ func TestLockRealm(t *testing.T) {
 			}
 			return nil, refuse(perdurepb.Reason_REASON_REALM_LOCKED, "")
 		}
-		l, err := c.Admin().LockRealm(t.Context(), "ann", time.Minute, true)
+		l, err := admin.New(c).LockRealm(t.Context(), "ann", time.Minute, true)
 		if err != nil || l.Owner != "ann" || l.Expires.Sub(l.Since) != time.Minute {
 			t.Errorf("%v, %v", l, err)
 		}
-		if err := c.Admin().UnlockRealm(t.Context(), "bob", false); !errors.Is(err, client.ErrRealmLocked) {
+		if err := admin.New(c).UnlockRealm(t.Context(), "bob", false); !errors.Is(err, client.ErrRealmLocked) {
 			t.Error(err)
 		}
 	})

@@ -4,6 +4,7 @@ import (
 	"context"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // Roster describes a group or a lock.
@@ -34,7 +35,7 @@ func (a *Admin) Locks(ctx context.Context, endpoint string) ([]Roster, error) {
 
 func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.ListRostersRequest) (list []Roster, err error) {
 	for {
-		page, err := ask(ctx, a.c.router, what, reads, rpc(perdurepb.AdminClient.ListRosters, request))
+		page, err := route.Ask(ctx, a.c.router, what, route.Reads, route.RPC(perdurepb.AdminClient.ListRosters, request))
 		if err != nil {
 			return nil, err
 		}
@@ -54,6 +55,6 @@ func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.Lis
 // ReleaseGroup lets other subscribers have the unfinished messages of a group that will not return,
 // and returns their number. It fails with ErrConflict while the group has members.
 func (a *Admin) ReleaseGroup(ctx context.Context, endpoint, group string) (uint64, error) {
-	r, err := ask(ctx, a.c.router, "release group", repeats, rpc(perdurepb.AdminClient.ReleaseGroup, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group}))
+	r, err := route.Ask(ctx, a.c.router, "release group", route.Repeats, route.RPC(perdurepb.AdminClient.ReleaseGroup, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group}))
 	return r.GetMessages(), err
 }

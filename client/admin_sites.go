@@ -2,18 +2,20 @@ package client
 
 import (
 	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
-const (
-	// sitesTimeout is how long Sites waits for a server, which asks all others.
-	sitesTimeout = 4 * time.Second
-	// promoteTimeout is how long a promotion waits for a server, which waits until the clusters serve.
-	promoteTimeout = 2 * time.Minute
-)
+// sitesTimeout is how long Sites waits for a server, which asks all others.
+const sitesTimeout = 4 * time.Second
 
 // Sites describes the sites of a realm, and the clusters that have a standby site.
 type Sites struct {
@@ -88,8 +90,8 @@ type ClusterSites struct {
 
 // Sites describes the sites. Any server answers, also in a standby site whose other site is gone.
 func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
-	a.c.router.preferAnswering(ctx)
-	r, err := ask(ctx, a.c.router, "list sites", reads, rpc(perdurepb.AdminClient.ListSites, &perdurepb.ListSitesRequest{}).within(sitesTimeout))
+	a.c.router.PreferAnswering(ctx)
+	r, err := route.Ask(ctx, a.c.router, "list sites", route.Reads, route.RPC(perdurepb.AdminClient.ListSites, &perdurepb.ListSitesRequest{}).Within(sitesTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -112,7 +114,7 @@ func (a *Admin) Sites(ctx context.Context) (*Sites, error) {
 			}
 		}
 	}
-	all.Warnings = append(missedPromotion(a.lookAcross(ctx, unreached), all.Promotion), all.Warnings...)
+	all.Warnings = append(missedPromotion(a.StatusAcross(ctx, unreached), all.Promotion), all.Warnings...)
 	return all, nil
 }
 
@@ -123,154 +125,70 @@ func clusterSitesOf(p *perdurepb.ClusterSites) *ClusterSites {
 	return &ClusterSites{
 		State: p.State, Loses: p.Loses, Copying: p.Copying, LagEstimated: p.LagEstimated,
 		Cluster: p.Cluster, PartOf: p.PartOf, Active: p.Active, Standby: p.Standby, Sync: p.Sync, Switching: p.Switching, Beginning: p.Beginning,
-		StandbyLog: p.StandbyLog, Standbys: int(p.Standbys), LastEntry: entryTime(p.LastEntry),
+		StandbyLog: p.StandbyLog, Standbys: int(p.Standbys), LastEntry: clienterr.EntryTime(p.LastEntry),
 		Leader: p.Leader, Protected: p.Protected, Released: p.Released, Waiting: p.Waiting, StandbysUp: int(p.StandbysUp),
 		LagEntries: p.LagEntries, LagMessages: p.LagMessages, LagBytes: p.LagBytes, Lag: time.Duration(p.LagMs) * time.Millisecond,
 	}
 }
 
-func entryTime(stamp int64) time.Time {
-	if stamp == 0 {
-		return time.Time{}
-	}
-	return time.Unix(0, stamp).UTC()
-}
+// Behind a cut between the sites, no server sees both of them. The machine of an operator may.
 
-// SiteSwitch is the result of SwitchSite.
-type SiteSwitch struct {
-	Revision uint64   `json:"revision"`
-	Clusters []string `json:"clusters"`       // none if the site was active already
-	Core     []string `json:"core,omitempty"` // the new core servers, if they move
-	// Warnings say what the switch still lacks. It has ended if there are none.
-	Warnings []string `json:"warnings,omitempty"`
-}
+// acrossTimeout bounds the wait for servers that may be gone.
+const acrossTimeout = 700 * time.Millisecond
 
-// SwitchSite makes a site the active one of a cluster. An empty cluster stands for all clusters with sites, and for the
-// core servers. A switch needs both sites, and loses nothing: clients see a change of leader. SwitchSite returns when
-// the votes have moved. If ctx ends before that, the switch continues. It may be called again.
-func (a *Admin) SwitchSite(ctx context.Context, site, cluster string, opts ...EditOption) (*SiteSwitch, error) {
-	var edit perdurepb.ChangeCoreServersRequest
-	for _, o := range opts {
-		o.changeCore(&edit)
-	}
-	r, err := ask(ctx, a.c.router, "switch site", repeats,
-		rpc(perdurepb.AdminClient.SwitchSite, &perdurepb.SwitchSiteRequest{Site: site, Cluster: cluster, Owner: edit.GetOwner(), IgnoreLock: edit.GetIgnoreLock()}))
-	if err != nil {
-		return nil, err
-	}
-	return &SiteSwitch{Revision: r.Revision, Clusters: append([]string{}, r.Clusters...), Core: r.Core, Warnings: r.Warnings}, nil
-}
-
-// Promotion says what PromoteSite did, or would do.
-type Promotion struct {
-	Realm    string `json:"realm"`
-	Number   uint64 `json:"promotion"`
-	Promoted bool   `json:"promoted"`
-	// Cluster is set if only that cluster is promoted. Such a promotion has no number of its own.
-	Cluster string `json:"cluster,omitempty"`
-	// Already says that the site is active everywhere, so that nothing is left to do.
-	Already  bool              `json:"already"`
-	Clusters []PromotedCluster `json:"clusters"`
-	Missing  []string          `json:"missing,omitempty"` // servers of the site that take no part
-	Warnings []string          `json:"warnings,omitempty"`
-}
-
-// PromotedCluster says with what a cluster, or one of its storage classes, continues after a promotion.
-type PromotedCluster struct {
-	Cluster string `json:"cluster"`
-	// Continues says that it is active in the site, and stays as it is. Otherwise it takes the log of the service
-	// Source, up to the entry LastIndex of the time LastEntry. Source is empty if no service has data.
-	Continues bool      `json:"continues"`
-	Source    string    `json:"source,omitempty"`
-	Server    string    `json:"server,omitempty"`
-	LastIndex uint64    `json:"last_index,omitempty"`
-	LastEntry time.Time `json:"last_entry,omitzero"`
-	// Lossless is true if the promoted cluster has every confirmed message. UnlessReleasedAfter, if set, is when this site
-	// last heard the other one. Lossless then holds only if no operator has run site release since.
-	Lossless            bool      `json:"lossless"`
-	UnlessReleasedAfter time.Time `json:"unless_released_after,omitzero"`
-	Sync                bool      `json:"sync"`
-	// File is set if Source has no log. The cluster then begins with this older state from the state directory of Server.
-	File string `json:"file,omitempty"`
-	// Loses says in words what the cluster loses, and Doubt why it is not lossless.
-	Loses string `json:"loses"`
-	Doubt string `json:"doubt,omitempty"`
-	// NeedsRelease says why the promotion needs a release: it may lose confirmed messages in spite of standby: sync, or no log is left.
-	NeedsRelease string `json:"needs_release,omitempty"`
-}
-
-// PlanPromotion returns what PromoteSite would do, and changes nothing. Its first warnings name the leaders in the other
-// site that this client reaches.
-func (a *Admin) PlanPromotion(ctx context.Context, site string) (*Promotion, error) {
-	return a.PlanClusterPromotion(ctx, site, "")
-}
-
-// PlanClusterPromotion is PlanPromotion for PromoteCluster. An empty cluster stands for the whole site.
-func (a *Admin) PlanClusterPromotion(ctx context.Context, site, cluster string) (*Promotion, error) {
-	return a.promote(ctx, "plan promotion", reads, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster})
-}
-
-// PromoteCluster is PromoteSite for one cluster whose servers in the active site are lost, while the realm has a leader.
-// The realm and the other clusters stay where they are. An empty cluster stands for the whole site.
-func (a *Admin) PromoteCluster(ctx context.Context, site, cluster, realm string, release bool) (*Promotion, error) {
-	if cluster == "" || realm == "" {
-		return a.PromoteSite(ctx, site, realm, release)
-	}
-	return a.promote(ctx, "promote cluster", promotes, &perdurepb.PromoteSiteRequest{Site: site, Cluster: cluster, ConfirmCluster: realm, Release: release})
-}
-
-// PromoteSite makes a site the active one of all its clusters without the other site, which stops at its next contact.
-// Confirmed messages that only the other site has are lost. The caller consents with the name of the realm. If a cluster
-// has [PromotedCluster.NeedsRelease], release must be true. PromoteSite returns when the clusters serve. It refuses with
-// ErrSiteRefused while a leader in the other site answers. A second call finishes an interrupted promotion.
-func (a *Admin) PromoteSite(ctx context.Context, site, realm string, release bool) (*Promotion, error) {
-	if realm == "" {
-		return nil, refusal(ErrInvalidArgument, nil, "a promotion needs the name of the realm")
-	}
-	return a.promote(ctx, "promote site", promotes, &perdurepb.PromoteSiteRequest{Site: site, Confirm: realm, Release: release})
-}
-
-func (a *Admin) promote(ctx context.Context, what string, does effect, request *perdurepb.PromoteSiteRequest) (*Promotion, error) {
-	var across map[string]*Status
-	var looking sync.WaitGroup
-	looking.Go(func() { across = a.lookAcross(ctx, a.c.router.known()) })
-	a.c.router.preferAnswering(ctx)
-	r, err := ask(ctx, a.c.router, what, does, rpc(perdurepb.AdminClient.PromoteSite, request).within(promoteTimeout))
-	if looking.Wait(); err != nil {
-		return nil, err
-	}
-	p := &Promotion{Realm: r.Realm, Number: r.Promotion, Promoted: r.Promoted, Already: r.Already, Clusters: []PromotedCluster{}, Missing: r.Missing, Warnings: r.Warnings}
-	p.Cluster = r.Cluster
-	for _, c := range r.Clusters {
-		doubtAcross(across, request.Site, r.Realm, c)
-		p.Clusters = append(p.Clusters, PromotedCluster{
-			Cluster: c.Cluster, Continues: c.Continues, Source: c.Source, Server: c.Server, LastIndex: c.LastIndex, LastEntry: entryTime(c.LastEntry),
-			Lossless: c.Lossless, Sync: c.Sync, NeedsRelease: c.NeedsRelease, File: c.File, Loses: c.Loses, Doubt: c.Doubt,
-			UnlessReleasedAfter: entryTime(c.UnlessReleasedAfter),
+// StatusAcross asks servers that those of the other site may not reach, and returns the answers by name.
+func (a *Admin) StatusAcross(ctx context.Context, addresses []string) map[string]*Status {
+	ctx, cancel := context.WithTimeout(ctx, acrossTimeout)
+	defer cancel()
+	var mu sync.Mutex
+	var asking sync.WaitGroup
+	answers := map[string]*Status{}
+	for _, address := range addresses {
+		asking.Go(func() {
+			if s, err := a.statusAt(ctx, address, &perdurepb.StatusRequest{LedOnly: true, OmitIdle: true}); err == nil {
+				mu.Lock()
+				defer mu.Unlock()
+				answers[s.Server] = s
+			}
 		})
 	}
-	p.Warnings = append(stillLeading(across, request.Site, p), p.Warnings...)
-	if p.Promoted {
-		a.c.router.survey(ctx) // so that the next call avoids the old site
-	}
-	return p, nil
+	asking.Wait()
+	return answers
 }
 
-// SiteRelease is the result of ReleaseSite.
-type SiteRelease struct {
-	Clusters []string `json:"clusters"`
-	Warnings []string `json:"warnings,omitempty"`
-	// Unfinished has the clusters that have not heard of the release yet.
-	Unfinished []string `json:"unfinished,omitempty"`
+// Site returns the site of the server that has answered, or "".
+func (s *Status) Site() string {
+	if i := slices.IndexFunc(s.Servers, func(server ServerStatus) bool { return server.Name == s.Server }); i >= 0 {
+		return s.Servers[i].Site
+	}
+	return ""
 }
 
-// ReleaseSite lets a cluster with standby: sync confirm messages without its standby site, until that has caught up. An
-// empty cluster stands for all that stand by in the site. If the site is promoted meanwhile, both sites confirm messages.
-func (a *Admin) ReleaseSite(ctx context.Context, site, cluster string) (*SiteRelease, error) {
-	a.c.router.preferAnswering(ctx)
-	r, err := ask(ctx, a.c.router, "release site", repeats, rpc(perdurepb.AdminClient.ReleaseSite, &perdurepb.ReleaseSiteRequest{Site: site, Cluster: cluster}))
-	if err != nil {
-		return nil, err
+// TakesMessages returns the clusters with sites for which the server that has answered confirms messages.
+func (s *Status) TakesMessages() (names []string) {
+	for _, c := range s.Clusters {
+		if c.Sites != nil && c.Sites.Leader == s.Server && !c.Sites.Waiting {
+			names = append(names, c.Name)
+		}
 	}
-	return &SiteRelease{Clusters: append([]string{}, r.Clusters...), Warnings: r.Warnings, Unfinished: r.Unfinished}, nil
+	return names
+}
+
+// missedPromotion describes the servers of a site that have not heard of a promotion, those that take messages first.
+func missedPromotion(answers map[string]*Status, promotion uint64) (problems []string) {
+	var others []string
+	for _, name := range slices.Sorted(maps.Keys(answers)) {
+		s := answers[name]
+		if s.Promotion >= promotion || s.Site() == "" {
+			continue
+		}
+		text := fmt.Sprintf("server %s of site %s has missed the newest promotion", name, s.Site())
+		if led := s.TakesMessages(); len(led) > 0 {
+			problems = append(problems, text+", and still confirms messages for cluster "+strings.Join(led, ", ")+
+				", which the promoted site lacks; stop it, keep clients away from it, or repair the network between the sites")
+		} else {
+			others = append(others, text+"; repair the network between the sites")
+		}
+	}
+	return append(problems, others...)
 }

@@ -17,6 +17,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func (s *fakeServer) state(ctx context.Context, stream any) error {
@@ -131,19 +132,19 @@ func TestLoadGoesOn(t *testing.T) {
 					}})
 				}
 				opened, closed := 0, 0
-				var told []client.StateProgress
-				l, err := c.Admin().LoadCluster(t.Context(), "main", client.LoadRequest{
+				var told []admin.StateProgress
+				l, err := admin.New(c).LoadCluster(t.Context(), "main", admin.LoadRequest{
 					Open: func() (io.ReadCloser, error) {
 						opened++
 						return closing{bytes.NewReader(file), &closed}, nil
 					},
 					Replace: true, Rename: map[string]string{"b": "a"},
-					Progress: func(p client.StateProgress) { told = append(told, p) },
+					Progress: func(p admin.StateProgress) { told = append(told, p) },
 				})
 				if err != nil {
 					t.Fatal(err)
 				}
-				want := client.LoadedState{StateHash: "hash", Bytes: 1, Messages: 2, Manifest: []byte("{}"), Stores: []client.LoadedStore{{Name: "a", From: "b", Messages: 3, Durables: 4, Pending: 5}}}
+				want := admin.LoadedState{StateHash: "hash", Bytes: 1, Messages: 2, Manifest: []byte("{}"), Stores: []admin.LoadedStore{{Name: "a", From: "b", Messages: 3, Durables: 4, Pending: 5}}}
 				if fmt.Sprint(*l) != fmt.Sprint(want) {
 					t.Errorf("loaded %+v, want %+v", *l, want)
 				}
@@ -206,7 +207,7 @@ func TestLoadEnds(t *testing.T) {
 					<-stream.Context().Done()
 					return stream.Context().Err()
 				}
-				_, err := c.Admin().LoadCluster(t.Context(), "main", client.LoadRequest{Open: func() (io.ReadCloser, error) {
+				_, err := admin.New(c).LoadCluster(t.Context(), "main", admin.LoadRequest{Open: func() (io.ReadCloser, error) {
 					return io.NopCloser(strings.NewReader("x")), nil
 				}})
 				if err == nil || tt.want != nil && !errors.Is(err, tt.want) || errors.Is(err, client.ErrOutcomeUnknown) != tt.unknown {
@@ -245,7 +246,7 @@ func TestLoadRefused(t *testing.T) {
 		load := func(open func() (io.ReadCloser, error)) error {
 			synctest.Wait() // the server may still begin a call that the client gave up
 			calls.Store(0)
-			_, err := c.Admin().LoadCluster(t.Context(), "main", client.LoadRequest{Open: open})
+			_, err := admin.New(c).LoadCluster(t.Context(), "main", admin.LoadRequest{Open: open})
 			return err
 		}
 		if err := load(func() (io.ReadCloser, error) { return io.NopCloser(strings.NewReader("x")), nil }); !errors.Is(err, client.ErrStateAltered) || calls.Load() != 1 {
@@ -271,7 +272,7 @@ func TestLoadRefused(t *testing.T) {
 			return call.(loadStream).Send(&perdurepb.LoadClusterResponse{Loaded: &perdurepb.StateLoaded{}})
 		}
 		w.mu.Unlock()
-		if err := c.Admin().AbortLoad(t.Context(), "main"); err != nil {
+		if err := admin.New(c).AbortLoad(t.Context(), "main"); err != nil {
 			t.Error(err)
 		}
 	})
@@ -308,7 +309,7 @@ func TestSaveBeginsAnew(t *testing.T) {
 			return stream.Send(&perdurepb.SaveClusterResponse{Saved: &perdurepb.StateSaved{Server: server, Service: "main-2", File: "f", Bytes: 3, Sha256: []byte("sum"), Manifest: []byte("{}")}})
 		}
 		files := []*bytes.Buffer{}
-		saved, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Out: func() (io.Writer, error) {
+		saved, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{Out: func() (io.Writer, error) {
 			if files = append(files, new(bytes.Buffer)); len(files) == 1 {
 				close(came)
 			}
@@ -318,7 +319,7 @@ func TestSaveBeginsAnew(t *testing.T) {
 			t.Errorf("saved %+v into %d files (%v)", saved, len(files), err)
 		}
 		canary := errors.New("canary")
-		_, err = c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Out: func() (io.Writer, error) { return nil, canary }})
+		_, err = admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{Out: func() (io.Writer, error) { return nil, canary }})
 		if !errors.Is(err, client.ErrFileFailed) || !errors.Is(err, canary) {
 			t.Errorf("%v", err)
 		}
@@ -337,7 +338,7 @@ func TestStateFilesOfServers(t *testing.T) {
 			return r, nil
 		}
 		read := func(server, name string) (string, error) {
-			r, err := c.Admin().ReadState(t.Context(), server, name)
+			r, err := admin.New(c).ReadState(t.Context(), server, name)
 			if err != nil {
 				return "", err
 			}
@@ -353,10 +354,10 @@ func TestStateFilesOfServers(t *testing.T) {
 		if _, err := read("s2", "a.state"); !errors.Is(err, client.ErrInvalidArgument) || !strings.Contains(err.Error(), "name-s1, name-s2, name-s3") {
 			t.Error(err)
 		}
-		if name, err := c.Admin().MarkLoaded(t.Context(), "name-s3", "x"); err != nil || name != "s3x" {
+		if name, err := admin.New(c).MarkLoaded(t.Context(), "name-s3", "x"); err != nil || name != "s3x" {
 			t.Errorf("%q (%v)", name, err)
 		}
-		if _, err := c.Admin().MarkLoaded(t.Context(), "s3", "x"); !errors.Is(err, client.ErrInvalidArgument) {
+		if _, err := admin.New(c).MarkLoaded(t.Context(), "s3", "x"); !errors.Is(err, client.ErrInvalidArgument) {
 			t.Error(err)
 		}
 	})
@@ -378,7 +379,7 @@ func TestSaveWithoutProgressEnds(t *testing.T) {
 			}
 			return refuse(perdurepb.Reason_REASON_NO_LEADER, "")
 		}
-		if _, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{}); !errors.Is(err, client.ErrNoLeader) || calls.Load() > 3 {
+		if _, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{}); !errors.Is(err, client.ErrNoLeader) || calls.Load() > 3 {
 			t.Errorf("%v after %d calls; want one round of the three servers", err, calls.Load())
 		}
 	})
@@ -395,7 +396,7 @@ func TestSaveToASlowWriter(t *testing.T) {
 			return errors.Join(err, call.(saveStream).Send(&perdurepb.SaveClusterResponse{Saved: &perdurepb.StateSaved{}}))
 		}
 		begun := 0
-		if _, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Out: func() (io.Writer, error) {
+		if _, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{Out: func() (io.Writer, error) {
 			begun++
 			pass(20 * time.Second)
 			return io.Discard, nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // statsTimeout is how long Stats waits for a single server.
@@ -110,8 +111,8 @@ type Rates struct {
 // each server. It costs the servers less than Status, and its answer is bounded.
 func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
 	request := &perdurepb.StatsRequest{Store: r.Store, Durables: uint32(min(max(r.Durables, 0), 1<<20)), Sum: r.Sum}
-	call := rpc(perdurepb.AdminClient.Stats, request).within(statsTimeout)
-	first, err := ask(ctx, a.c.router, "stats", reads, call)
+	call := route.RPC(perdurepb.AdminClient.Stats, request).Within(statsTimeout)
+	first, err := route.Ask(ctx, a.c.router, "stats", route.Reads, call)
 	if err != nil {
 		return nil, err
 	}
@@ -122,7 +123,7 @@ func (a *Admin) Stats(ctx context.Context, r StatsRequest) (*Stats, error) {
 			asking.Go(func() {
 				ctx, cancel := context.WithTimeout(ctx, statsTimeout)
 				defer cancel()
-				others[i], _, _ = askAt(ctx, a.c.router, server.Client, call) // without an answer, its clusters have no leader
+				others[i], _, _ = route.AskAt(ctx, a.c.router, server.Client, call) // without an answer, its clusters have no leader
 			})
 		}
 	}

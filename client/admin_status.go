@@ -10,11 +10,10 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/internal/findings"
 )
-
-// statusTimeout is how long Status waits for a single server.
-const statusTimeout = 2 * time.Second
 
 // lostTimeout is that time for a core server to which another one has lost its connection. It may only be cut off.
 const lostTimeout = 400 * time.Millisecond
@@ -212,7 +211,7 @@ func (c *ClusterStatus) Voters() []ServiceStatus {
 	return slices.DeleteFunc(slices.Clone(c.Services), func(s ServiceStatus) bool { return s.Reader })
 }
 
-// Request returns the name with which requests, such as [Admin.SaveCluster], name only this part of a
+// Request returns the name with which requests, such as a save, name only this part of a
 // cluster. The name of the first of several parts stands for the whole cluster.
 func (s *Status) Request(part *ClusterStatus) string {
 	if part.PartOf == "" && slices.ContainsFunc(s.Clusters, func(c ClusterStatus) bool { return c.PartOf == part.Name }) {
@@ -329,7 +328,7 @@ func (a *Admin) Processes(ctx context.Context) (map[string]*ProcessStatus, error
 }
 
 func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest) (map[string]*Status, error) {
-	first, err := ask(ctx, a.c.router, "status", reads, rpc(perdurepb.AdminClient.Status, request).within(statusTimeout))
+	first, err := route.Ask(ctx, a.c.router, "status", route.Reads, route.RPC(perdurepb.AdminClient.Status, request).Within(route.StatusTimeout))
 	if err != nil {
 		return nil, err
 	}
@@ -367,11 +366,11 @@ func (a *Admin) statusEach(ctx context.Context, request *perdurepb.StatusRequest
 func (a *Admin) statusOfLost(ctx context.Context, address string, request *perdurepb.StatusRequest) (*Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, lostTimeout)
 	defer cancel()
-	to, err := a.c.router.conn(address)
+	to, err := a.c.router.Conn(address)
 	if err != nil {
 		return nil, err
 	}
-	if !a.c.router.mayDial(to.address) || !to.soon(ctx) {
+	if !a.c.router.MayDial(to.Address) || !to.Soon(ctx) {
 		return nil, ErrUnavailable
 	}
 	return a.statusAt(ctx, address, request)
@@ -383,11 +382,11 @@ func (a *Admin) StatusAt(ctx context.Context, address string) (*Status, error) {
 }
 
 func (a *Admin) statusAt(ctx context.Context, address string, request *perdurepb.StatusRequest) (*Status, error) {
-	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	ctx, cancel := context.WithTimeout(ctx, route.StatusTimeout)
 	defer cancel()
-	r, _, err := askAt(ctx, a.c.router, address, rpc(perdurepb.AdminClient.Status, request))
+	r, _, err := route.AskAt(ctx, a.c.router, address, route.RPC(perdurepb.AdminClient.Status, request))
 	if err != nil {
-		return nil, during(err, "status of %s", address)
+		return nil, clienterr.During(err, "status of %s", address)
 	}
 	return statusOf(r), nil
 }

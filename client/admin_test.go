@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // administer answers an admin call with what the test's function says.
@@ -69,15 +70,15 @@ func TestRealmCalls(t *testing.T) {
 			}
 			return &perdurepb.ApplyRealmResponse{Revision: 8, Changes: changes, Warnings: warnings}, nil
 		}
-		realm, err := c.Admin().GetRealm(t.Context(), 0)
-		if want := (client.Realm{Revision: 7, Document: []byte("doc"), AppliedAt: "now"}); err != nil || !reflect.DeepEqual(*realm, want) {
+		realm, err := admin.New(c).GetRealm(t.Context(), 0)
+		if want := (admin.Realm{Revision: 7, Document: []byte("doc"), AppliedAt: "now"}); err != nil || !reflect.DeepEqual(*realm, want) {
 			t.Errorf("realm %+v, %v", realm, err)
 		}
 		want := client.Plan{
 			Revision: 7, Changes: []client.Change{{Path: "a", Action: "delete", Detail: "d", Destroys: true}},
 			Warnings: []client.Problem{{Line: 1, Column: 2, Path: "p", Message: "m", Warning: true}},
 		}
-		plan, err := c.Admin().PlanRealm(t.Context(), []byte("doc"), "realm.yaml")
+		plan, err := admin.New(c).PlanRealm(t.Context(), []byte("doc"), "realm.yaml")
 		if err != nil || !reflect.DeepEqual(*plan, want) {
 			t.Errorf("plan %+v, %v", plan, err)
 		}
@@ -116,7 +117,7 @@ func TestAdminErrors(t *testing.T) {
 		short := w.connect(client.WithRetry(time.Second))
 		defer closeAll(t, short)
 		began := time.Now()
-		if _, err := short.Admin().GetRealm(t.Context(), 0); !errors.Is(err, client.ErrRealmForming) || time.Since(began) > 1100*time.Millisecond {
+		if _, err := admin.New(short).GetRealm(t.Context(), 0); !errors.Is(err, client.ErrRealmForming) || time.Since(began) > 1100*time.Millisecond {
 			t.Errorf("with a retry duration: %v after %v", err, time.Since(began))
 		}
 	})

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"iter"
 	"slices"
@@ -12,6 +11,8 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -35,7 +36,7 @@ func (f browseOption) applyBrowse(c *browseConfig) { f(c) }
 func Matching(matcher string) BrowseOption {
 	return browseOption(func(c *browseConfig) {
 		if _, err := message.ParseMatcher(matcher); err != nil {
-			c.errs = append(c.errs, refusal(ErrInvalidMatcher, err, "%v", err))
+			c.errs = append(c.errs, clienterr.Refusal(ErrInvalidMatcher, err, "%v", err))
 		}
 		c.request.Matcher = matcher
 	})
@@ -57,7 +58,7 @@ func Free() BrowseOption {
 func Limit(messages int) BrowseOption {
 	return browseOption(func(c *browseConfig) {
 		if messages < 0 {
-			c.errs = append(c.errs, refusal(ErrInvalidArgument, nil, "a limit of %d messages: it cannot be negative", messages))
+			c.errs = append(c.errs, clienterr.Refusal(ErrInvalidArgument, nil, "a limit of %d messages: it cannot be negative", messages))
 			return
 		}
 		c.request.Limit = uint64(messages)
@@ -82,7 +83,7 @@ type StaleOption struct{ most time.Duration }
 func (o StaleOption) millis() (uint64, error) {
 	switch {
 	case o.most < 0:
-		return 0, refusal(ErrInvalidArgument, nil, "a staleness of %v: it cannot be negative", o.most)
+		return 0, clienterr.Refusal(ErrInvalidArgument, nil, "a staleness of %v: it cannot be negative", o.most)
 	case o.most == 0:
 		return 0, nil
 	}
@@ -187,7 +188,7 @@ func (m Stored) Body() []byte {
 }
 
 // errNoStored is the error of the zero Stored.
-var errNoStored = refusal(ErrInvalidArgument, nil, "this is the zero Stored, not a message")
+var errNoStored = clienterr.Refusal(ErrInvalidArgument, nil, "this is the zero Stored, not a message")
 
 // Browse reads the messages in an endpoint's store, in the order of their ids, and changes nothing:
 // subscribers still receive them. It reads those that some durable has not acknowledged or that the
@@ -214,10 +215,10 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 			o.applyBrowse(&cfg)
 		}
 		if err := errors.Join(cfg.errs...); err != nil {
-			yield(Stored{}, during(err, "browse %s", endpoint))
+			yield(Stored{}, clienterr.During(err, "browse %s", endpoint))
 			return
 		}
-		ctx, cancel := until(ctx, c.ctx)
+		ctx, cancel := route.Until(ctx, c.ctx)
 		defer cancel()
 		var err error
 		if cfg.newest {
@@ -226,7 +227,7 @@ func (c *Client) Browse(ctx context.Context, endpoint string, opts ...BrowseOpti
 			_, err = (&browser{request: cfg.request, yield: yield, dropped: cfg.dropped}).read(ctx, c, endpoint)
 		}
 		if err != nil {
-			yield(Stored{}, during(err, "browse %s", endpoint))
+			yield(Stored{}, clienterr.During(err, "browse %s", endpoint))
 		}
 	}
 }
@@ -241,7 +242,7 @@ type browser struct {
 
 // browseLink is the stream of one server.
 type browseLink struct {
-	*link
+	*route.Link
 	stream grpc.ServerStreamingClient[perdurepb.BrowseResponse]
 	opened *perdurepb.BrowseOpened
 }
@@ -268,30 +269,30 @@ func (c *Client) browse(ctx context.Context, endpoint string, r *perdurepb.Brows
 // read is the work of [Client.browse].
 func (b *browser) read(ctx context.Context, c *Client, endpoint string) (*perdurepb.BrowseOpened, error) {
 	r := b.request
-	r.Endpoint, r.Name, r.Process = endpoint, c.cfg.name, c.process
-	stream := resumable[*browseLink]{
-		target: c.router.leaderOf(endpoint), life: ctx, open: b.openLink, serve: b.serve,
-		resuming: func(err error) {
-			c.cfg.log.Info("browsing continues at another server", "endpoint", endpoint, "err", err)
+	r.Endpoint, r.Name, r.Process = endpoint, c.cfg.Name, c.process
+	stream := route.Resumable[*browseLink]{
+		Target: c.router.LeaderOf(endpoint), Life: ctx, Open: b.openLink, Serve: b.serve,
+		Resuming: func(err error) {
+			c.cfg.Log.Info("browsing continues at another server", "endpoint", endpoint, "err", err)
 		},
 	}
-	stream.member = !r.Free
-	if err := stream.read(); err != nil {
+	stream.Member = !r.Free
+	if err := stream.Read(); err != nil {
 		return nil, err
 	}
-	return stream.current.opened, nil
+	return stream.Current.opened, nil
 }
 
 // openLink opens a stream at one server.
-func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
-	l := &browseLink{link: to}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
-		if l.stream, err = messages.Browse(l.ctx, b.request); err != nil {
+func (b *browser) openLink(ctx context.Context, to *route.Link) (*browseLink, error) {
+	l := &browseLink{Link: to}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Browse(l.Ctx, b.request); err != nil {
 			return err
 		}
 		first, err := l.stream.Recv()
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
-			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
+			return clienterr.Refusal(ErrInternal, nil, "server %s did not say what it sends", l.Address)
 		}
 		return err
 	})
@@ -299,25 +300,25 @@ func (b *browser) openLink(ctx context.Context, to *link) (*browseLink, error) {
 		return nil, err
 	}
 	b.request.UntilId, b.request.Lineage = l.opened.GetLastId(), l.opened.GetLineage()
-	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
-	l.pause()
+	l.Watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	l.Pause()
 	return l, nil
 }
 
 // serve yields the messages of one link. It returns nil at the end of the iteration.
 func (b *browser) serve(l *browseLink) error {
-	defer l.end()
+	defer l.End()
 	if first := l.opened.GetRetainedFrom(); first != 0 && b.dropped != nil {
 		b.dropped(message.ID(first))
 	}
 	b.dropped = nil // a later link has another start
 	for {
-		response, err := awaitFrame(l.link, l.stream)
+		response, err := route.AwaitFrame(l.Link, l.stream)
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
 		if response.GetDelivery() == nil {
 			b.request.FromId = max(b.request.FromId, response.GetNextId())
@@ -325,7 +326,7 @@ func (b *browser) serve(l *browseLink) error {
 		}
 		f, err := newBrowseFrame(l.opened, response)
 		if err != nil {
-			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: fmt.Sprintf("server %s sent damaged messages: %v", l.address, err)}
+			return clienterr.Temporary(ErrCorrupt, err, "server %s sent damaged messages: %v", l.Address, err)
 		}
 		f.endpoint, f.durable = b.request.Endpoint, b.request.Durable
 		if !f.all(b.yield) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -87,7 +88,7 @@ func testClientsContinueThroughClassChanges(t *testing.T) {
 			}
 		}
 		check("table", table.Wait(ctx, last.ID))
-		_, err = c.Admin().SuspendCluster(ctx, "main")
+		_, err = admin.New(c).SuspendCluster(ctx, "main")
 		check("suspend", err)
 		waiting := make(chan error, 3)
 		go func() {
@@ -107,7 +108,7 @@ func testClientsContinueThroughClassChanges(t *testing.T) {
 		}()
 		_, err = c.Admin().ApplyRealm(ctx, []byte(movingRealm(class)), class)
 		check("apply", err)
-		check("resume", c.Admin().ResumeCluster(ctx, "main"))
+		check("resume", admin.New(c).ResumeCluster(ctx, "main"))
 		for range cap(waiting) {
 			check("a write that waited for "+class, <-waiting)
 		}

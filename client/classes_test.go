@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -139,7 +140,7 @@ func testStorageClasses(t *testing.T) {
 
 	// The parts have different leaders, and are one cluster for commands all the same.
 	for part, service := range map[string]string{"main/sync": "main-1", "main/async": "main-2", "main/memory": "main-3"} {
-		if _, err := c.Admin().LeadCluster(s.ctx, part, service); err != nil {
+		if _, err := admin.New(c).LeadCluster(s.ctx, part, service); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -158,24 +159,24 @@ func testStorageClasses(t *testing.T) {
 	for _, name := range classStores {
 		s.publish(name, "second of "+name)
 	}
-	if _, err := c.Admin().SuspendCluster(s.ctx, "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(s.ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 	suspended(true)
-	if _, err := c.Admin().SaveCluster(s.ctx, "main", client.SaveRequest{}); !errors.Is(err, client.ErrInvalidArgument) || !strings.Contains(err.Error(), "main/sync, main/async, main/memory") {
+	if _, err := admin.New(c).SaveCluster(s.ctx, "main", admin.SaveRequest{}); !errors.Is(err, client.ErrInvalidArgument) || !strings.Contains(err.Error(), "main/sync, main/async, main/memory") {
 		t.Errorf("saved a part for the whole: %v", err)
 	}
-	if err := c.Admin().ResumeCluster(s.ctx, "main"); err != nil {
+	if err := admin.New(c).ResumeCluster(s.ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 	suspended(false)
-	if _, err := c.Admin().SetReadOnly(s.ctx, "main", "quotes", true); err != nil {
+	if _, err := admin.New(c).SetReadOnly(s.ctx, "main", "quotes", true); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := s.publishers["quotes"].Publish(s.ctx, &message.Message{}); !errors.Is(err, client.ErrReadOnly) {
 		t.Errorf("published into a read-only store: %v", err)
 	}
-	if _, err := c.Admin().SetReadOnly(s.ctx, "main", "quotes", false); err != nil {
+	if _, err := admin.New(c).SetReadOnly(s.ctx, "main", "quotes", false); err != nil {
 		t.Fatal(err)
 	}
 
@@ -205,7 +206,7 @@ func testStoreChangesItsClass(t *testing.T) {
 	servers := startServers(t, 3, perduretest.Realm(classRealm("", "", "memory")))
 	c := servers.Connect(t)
 	s := newShopClient(t, c)
-	admin := c.Admin()
+	admin := admin.New(c)
 	for _, name := range classStores {
 		s.publish(name, "first of "+name)
 		s.receive(name, "first of "+name)

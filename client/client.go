@@ -6,6 +6,9 @@ import (
 	"math/rand/v2"
 	"sync"
 	"time"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // Client owns the connections to the servers. Its publishers and subscriptions
@@ -13,7 +16,7 @@ import (
 // server. They do not affect each other.
 type Client struct {
 	cfg     clientConfig
-	router  *router
+	router  *route.Router
 	process uint64 // random, tells this client from others
 	ctx     context.Context
 	stop    context.CancelCauseFunc
@@ -54,19 +57,19 @@ type child interface {
 // timeout is over.
 func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
 	c := &Client{
-		cfg: clientConfig{
-			retry: RetryForever, connectTimeout: connectTimeout, streamWindow: streamWindow, log: defaultLogger(),
-			plainLogin: plainLoginByVariable(),
-		},
+		cfg: clientConfig{Config: route.Config{
+			Retry: RetryForever, ConnectTimeout: connectTimeout, StreamWindow: route.StreamWindow, Log: defaultLogger(),
+			PlainLogin: plainLoginByVariable(),
+		}},
 		process: rand.Uint64() | 1,
 		done:    make(chan struct{}),
 	}
 	for _, o := range opts {
 		o.applyClient(&c.cfg)
 	}
-	c.router = newRouter(&c.cfg, addrs)
-	if len(c.router.servers) == 0 {
-		return nil, refusal(ErrInvalidArgument, nil, "no address given: name at least one server as HOST:PORT")
+	c.router = route.New(&c.cfg.Config, addrs)
+	if len(c.router.Servers) == 0 {
+		return nil, clienterr.Refusal(ErrInvalidArgument, nil, "no address given: name at least one server as HOST:PORT")
 	}
 	if err := c.cfg.validate(); err != nil {
 		return nil, err
@@ -75,7 +78,7 @@ func Connect(ctx context.Context, addrs string, opts ...Option) (*Client, error)
 	c.mu.children, c.mu.replyStreams = map[child]struct{}{}, map[replyKey]*replyStream{}
 	c.mu.takeStreams = map[takeKey]*takeStream{}
 	c.mu.publishers, c.mu.routes = map[sharedKey]*sharedPublisher{}, map[string]knownRoute{}
-	if err := c.router.reach(ctx); err != nil {
+	if err := c.router.Reach(ctx); err != nil {
 		return nil, errors.Join(err, c.Close(context.Background()))
 	}
 	if c.cfg.onEvent != nil {
@@ -120,7 +123,7 @@ func (c *Client) Close(ctx context.Context) error {
 	c.spawned.Wait()
 	c.observer.join()
 	c.events.end()
-	return errors.Join(joined, c.router.close())
+	return errors.Join(joined, c.router.Close())
 }
 
 // spawn runs f in a goroutine that Close waits for. It returns false if the client is closed.

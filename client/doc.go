@@ -36,7 +36,7 @@
 //   - The newest message of each key: [LastValue] follows it, and [Client.Table] keeps it in memory.
 //   - One active instance: [Client.Group] and [Client.Lock], with a [Fence] for its writes.
 //   - Options of Connect: [WithTLS], [WithCredentials], [WithRegion], [OnEvent].
-//   - Operating a realm: [Admin]. Most types of the index are its results; applications can ignore them.
+//   - Creating endpoints and durables, applying a definition, and reading the status: [Admin].
 //
 // # Failures
 //
@@ -89,8 +89,6 @@
 //
 // # Where the code is
 //
-// The prefix of a file names its family: publish, subscribe, subjects, take, request, keys, group,
-// tx, table, events and admin. All of them stand on the route files, which know nothing of
-// messages. There, router owns the connections and finds servers, resumable keeps a
-// stream open, ask repeats a call, and retries measures the retry duration.
+// The prefix of a file names its family: publish, subscribe, subjects, take, request, keys, group, tx, table, events, options and admin.
+// All of them reach the servers through package internal/route. Package admin has the calls of operators.
 package client

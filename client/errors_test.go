@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // TestEveryReasonHasASentinel walks the enum, so that a new reason cannot be
@@ -27,13 +28,13 @@ func TestEveryReasonHasASentinel(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got := fromStatus("h:0", fmt.Errorf("wrapped: %w", s.Err()))
-		want := sentinels[code]
+		got := clienterr.FromStatus("h:0", fmt.Errorf("wrapped: %w", s.Err()))
+		want := clienterr.Sentinels[code]
 		if want == nil || !errors.Is(got, want) {
 			t.Errorf("%s: %v is not its sentinel", code, got)
 			continue
 		}
-		for other, s := range sentinels {
+		for other, s := range clienterr.Sentinels {
 			if other != code && other != "NOT_FOUND" && errors.Is(got, s) {
 				t.Errorf("%s is also %s", code, other)
 			}
@@ -42,7 +43,7 @@ func TestEveryReasonHasASentinel(t *testing.T) {
 			t.Errorf("%s: ErrNotFound is wrong", code)
 		}
 		var e *Error
-		if !errors.As(got, &e) || e.Reason != code || e.LastSequence != 9 || leaderHint(got) != "h:1" || !strings.Contains(e.Error(), want.text) {
+		if !errors.As(got, &e) || e.Reason != code || e.LastSequence != 9 || clienterr.LeaderHint(got) != "h:1" || !strings.Contains(e.Error(), want.Text) {
 			t.Errorf("%s: %+v", code, e)
 		}
 	}
@@ -62,14 +63,14 @@ func TestErrorsWithoutAReason(t *testing.T) {
 		{status.Error(codes.DeadlineExceeded, "late"), context.DeadlineExceeded, true},
 		{status.Error(codes.Canceled, "stop"), context.Canceled, false},
 		{context.Canceled, context.Canceled, false},
-		{fmt.Errorf("again: %w", refusal(ErrStoreFull, nil, "x")), ErrStoreFull, false},
+		{fmt.Errorf("again: %w", clienterr.Refusal(ErrStoreFull, nil, "x")), ErrStoreFull, false},
 	} {
-		got := fromStatus("h:1", tt.err)
-		if !errors.Is(got, tt.want) || isRetryable(got) != tt.retryable {
-			t.Errorf("%v became %v, retryable %v", tt.err, got, isRetryable(got))
+		got := clienterr.FromStatus("h:1", tt.err)
+		if !errors.Is(got, tt.want) || clienterr.IsRetryable(got) != tt.retryable {
+			t.Errorf("%v became %v, retryable %v", tt.err, got, clienterr.IsRetryable(got))
 		}
 	}
-	if fromStatus("h:1", nil) != nil {
+	if clienterr.FromStatus("h:1", nil) != nil {
 		t.Error("nil became an error")
 	}
 }
@@ -80,14 +81,14 @@ func TestErrorText(t *testing.T) {
 		"client: STORE_FULL: 3 of 3 bytes":      &Error{Reason: "STORE_FULL", Message: "3 of 3 bytes"},
 		"client: NEW_REASON":                    &Error{Reason: "NEW_REASON"},
 		"client: closed":                        ErrClosed,
-		`client: drain of "x": closed`:          during(ErrClosed, "drain of %q", "x"),
-		`client: drain of "y": disk`:            during(errors.New("disk"), "drain of %q", "y"),
+		`client: drain of "x": closed`:          clienterr.During(ErrClosed, "drain of %q", "x"),
+		`client: drain of "y": disk`:            clienterr.During(errors.New("disk"), "drain of %q", "y"),
 	} {
 		if got := err.Error(); got != want {
 			t.Errorf("%q, want %q", got, want)
 		}
 	}
-	if err := unknown(ErrOutcomeUnknown); err != ErrOutcomeUnknown {
+	if err := clienterr.Unknown(ErrOutcomeUnknown); err != ErrOutcomeUnknown {
 		t.Errorf("unknown twice: %v", err)
 	}
 }
@@ -95,11 +96,11 @@ func TestErrorText(t *testing.T) {
 func TestCancelOfAProxyIsABrokenStream(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	reset := status.Error(codes.Canceled, "RST_STREAM with CANCEL")
-	if err := fromCall(ctx, "h:1", reset); !errors.Is(err, ErrUnavailable) || !isRetryable(err) {
+	if err := clienterr.FromCall(ctx, "h:1", reset); !errors.Is(err, ErrUnavailable) || !clienterr.IsRetryable(err) {
 		t.Errorf("while the caller waits, the reset becomes %v", err)
 	}
 	cancel()
-	if err := fromCall(ctx, "h:1", reset); !errors.Is(err, context.Canceled) {
+	if err := clienterr.FromCall(ctx, "h:1", reset); !errors.Is(err, context.Canceled) {
 		t.Errorf("after the caller has left, the reset becomes %v", err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -37,7 +38,7 @@ func testOnEvent(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := servers.Connect(t)
-	admin := other.Admin()
+	admin := admin.New(other)
 
 	if _, err := other.Subscribe(ctx, "default"); err != nil {
 		t.Fatal(err)

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 const (
@@ -64,7 +66,7 @@ func (o *observer) run() {
 		if o.round(endpoints) {
 			wait = observeSoon
 		}
-		if !sleep(o.c.ctx, max(firstPause, time.Duration(len(endpoints))*observeGap)) {
+		if !route.Sleep(o.c.ctx, max(route.FirstPause, time.Duration(len(endpoints))*observeGap)) {
 			return
 		}
 		timer.Reset(wait)
@@ -99,7 +101,7 @@ func (o *observer) round(endpoints []string) (missing bool) {
 				return false
 			case a.err == nil:
 				changes = o.outlook.answered(some[i], a.route)
-			case isRetryable(a.err): // otherwise the publisher or subscription ends with the error
+			case clienterr.IsRetryable(a.err): // otherwise the publisher or subscription ends with the error
 				changes, missing = o.outlook.missing(some[i], time.Now(), a.err), true
 			}
 			for _, e := range changes {
@@ -132,7 +134,7 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 			return route, nil
 		}
 	}
-	route, _, err := c.router.resolve(c.ctx, endpoint)
+	route, _, err := c.router.Resolve(c.ctx, endpoint)
 	if err != nil {
 		return nil, err
 	}
@@ -144,11 +146,11 @@ func (c *Client) askLeader(endpoint, address string) (*perdurepb.ResolveResponse
 
 // askAt asks a server, and fails unless that server itself leads.
 func (c *Client) askAt(endpoint, address string) (*perdurepb.ResolveResponse, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, openTimeout)
+	ctx, cancel := context.WithTimeout(c.ctx, route.OpenTimeout)
 	defer cancel()
-	route, err := c.router.resolveAtLeader(ctx, address, endpoint)
+	found, err := c.router.ResolveAtLeader(ctx, address, endpoint)
 	if errors.Is(err, context.DeadlineExceeded) && !errors.Is(err, ErrUnavailable) && c.ctx.Err() == nil {
-		return nil, silence(address, openTimeout)
+		return nil, route.Silence(address, route.OpenTimeout)
 	}
-	return route, err
+	return found, err
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -233,30 +234,30 @@ func ExampleWithCompression() {
 func ExampleAdmin_SaveCluster() {
 	ctx, c, stop := dev()
 	defer stop()
-	admin := c.Admin()
+	operator := admin.New(c)
 	stock, err := c.Map(ctx, "default", "stock")
 	orPanic(err)
 	_, err = stock.Put(ctx, "tin", []byte("7"))
 	orPanic(err)
 
 	var file bytes.Buffer
-	_, err = admin.SuspendCluster(ctx, "main")
+	_, err = operator.SuspendCluster(ctx, "main")
 	orPanic(err)
-	_, err = admin.SaveCluster(ctx, "main", client.SaveRequest{Out: func() (io.Writer, error) {
+	_, err = operator.SaveCluster(ctx, "main", admin.SaveRequest{Out: func() (io.Writer, error) {
 		file.Reset()
 		return &file, nil
 	}})
 	orPanic(err)
-	orPanic(admin.ResumeCluster(ctx, "main"))
+	orPanic(operator.ResumeCluster(ctx, "main"))
 	orPanic(stock.Delete(ctx, "tin"))
 
-	_, err = admin.SuspendCluster(ctx, "main")
+	_, err = operator.SuspendCluster(ctx, "main")
 	orPanic(err)
-	_, err = admin.LoadCluster(ctx, "main", client.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
+	_, err = operator.LoadCluster(ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(file.Bytes())), nil
 	}})
 	orPanic(err)
-	orPanic(admin.ResumeCluster(ctx, "main"))
+	orPanic(operator.ResumeCluster(ctx, "main"))
 	e, err := stock.Get(ctx, "tin")
 	orPanic(err)
 	fmt.Printf("%s tins\n", e.Value)

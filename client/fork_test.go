@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -175,7 +176,7 @@ func testClientsContinueThroughAFork(t *testing.T) {
 	sure(rooms.Put(ctx, "2", nil))(f)
 	resumed.reach(map[string]string{"2": ""})
 	f.until(func() error {
-		_, err := c.Admin().LeadCluster(ctx, "main", "m4")
+		_, err := admin.New(c).LeadCluster(ctx, "main", "m4")
 		return err
 	})
 	f.until(func() error {
@@ -200,7 +201,7 @@ func testClientsContinueThroughAFork(t *testing.T) {
 	f.servers.Heal()
 	f.servers.Restart("s4") // without its messages
 	f.until(func() error {
-		_, err := c.Admin().ForceQuorum(ctx, "main", []string{"m5"}, true)
+		_, err := admin.New(c).ForceQuorum(ctx, "main", []string{"m5"}, true)
 		return err
 	})
 
@@ -241,14 +242,14 @@ func testClientsContinueThroughAFork(t *testing.T) {
 
 func (f *forking) save() []byte {
 	var file bytes.Buffer
-	sure(f.c.Admin().SaveCluster(f.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}))(f)
+	sure(admin.New(f.c).SaveCluster(f.ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}))(f)
 	return file.Bytes()
 }
 
 func (f *forking) load(file []byte) {
 	f.t.Helper()
-	sure(f.c.Admin().LoadCluster(f.ctx, "main", client.LoadRequest{Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file)), nil }}))(f)
-	f.check(f.c.Admin().ResumeCluster(f.ctx, "main"))
+	sure(admin.New(f.c).LoadCluster(f.ctx, "main", admin.LoadRequest{Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file)), nil }}))(f)
+	f.check(admin.New(f.c).ResumeCluster(f.ctx, "main"))
 }
 
 // A cluster in memory loses everything, so only the realm knows which epochs it has used.
@@ -322,12 +323,12 @@ func testForksOutliveAMove(t *testing.T) {
 		last, token = id, lock.Token()
 		f.check(errors.Join(p.Close(f.ctx), lock.Return(f.ctx), table.Close(f.ctx)))
 	}
-	definition := string(sure(f.c.Admin().GetRealm(f.ctx, 0))(f).Document)
+	definition := string(sure(admin.New(f.c).GetRealm(f.ctx, 0))(f).Document)
 	move := func(class string) {
 		t.Helper()
-		sure(f.c.Admin().SuspendCluster(f.ctx, "main"))(f)
+		sure(admin.New(f.c).SuspendCluster(f.ctx, "main"))(f)
 		f.servers.Apply(strings.Replace(definition, "{name: orders, retention", "{name: orders, durability: "+class+", retention", 1))
-		f.check(f.c.Admin().ResumeCluster(f.ctx, "main"))
+		f.check(admin.New(f.c).ResumeCluster(f.ctx, "main"))
 	}
 	restart := func() {
 		f.servers.Kill("s1")
@@ -433,7 +434,7 @@ func testForkFromALeaderThatWasCutOff(t *testing.T) {
 	f := newForking(t, 5, "memory", "{name: m3, server: s3}, {name: m4, server: s4}, {name: m5, server: s5}")
 	ctx, c := f.ctx, f.c
 	f.until(func() error {
-		_, err := c.Admin().LeadCluster(ctx, "main", "m3")
+		_, err := admin.New(c).LeadCluster(ctx, "main", "m3")
 		return err
 	})
 	p := sure(c.Publisher(ctx, "orders"))(f)
@@ -462,7 +463,7 @@ func testForkFromALeaderThatWasCutOff(t *testing.T) {
 	f.servers.Heal()
 	f.servers.Restart("s4") // without its messages
 	f.until(func() error {
-		_, err := c.Admin().ForceQuorum(ctx, "main", []string{"m5"}, true)
+		_, err := admin.New(c).ForceQuorum(ctx, "main", []string{"m5"}, true)
 		return err
 	})
 	end := f.publish(p, "new", 1)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Group is a membership in a fault-tolerant group. The members have the ordinals 1 to n, and the one
@@ -96,7 +97,7 @@ func (c *Client) Group(ctx context.Context, endpoint, name string, opts ...Group
 	}
 	s, err := c.join(ctx, r)
 	if err != nil {
-		return nil, during(err, "join group %q", name)
+		return nil, clienterr.During(err, "join group %q", name)
 	}
 	return &Group{s}, nil
 }
@@ -137,7 +138,7 @@ func (g *Group) Changes(ctx context.Context) iter.Seq2[GroupState, error] {
 // AwaitActive waits until this member is active. The fence is valid for as long as it stays so.
 func (g *Group) AwaitActive(ctx context.Context) (Fence, error) {
 	if g.membership.request.Observer {
-		return Fence{}, refusal(ErrInvalidArgument, nil, "an observer of group %q never becomes active", g.Name())
+		return Fence{}, clienterr.Refusal(ErrInvalidArgument, nil, "an observer of group %q never becomes active", g.Name())
 	}
 	return g.membership.first(ctx)
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -45,7 +46,7 @@ func (m *Map) Fenced(f Fence) *Map {
 // The receipt is that of the first message. Messages that this publisher has taken before come first.
 func (p *Publisher) PublishFenced(ctx context.Context, f Fence, ms ...*message.Message) (Receipt, error) {
 	if len(ms) == 0 {
-		return Receipt{}, refusal(ErrInvalidArgument, nil, "there is no message to publish")
+		return Receipt{}, clienterr.Refusal(ErrInvalidArgument, nil, "there is no message to publish")
 	}
 	r, err := p.publishIf(ctx, &perdurepb.Transaction{Fences: fencesProto(f)}, ms...)
 	return r.Receipt, err

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Lock is a lock that this client holds, or has held. The client keeps it when the leader of the
@@ -46,7 +47,7 @@ func (c *Client) Lock(ctx context.Context, endpoint, name string, opts ...LockOp
 			_ = s.Close(ctx) // it never fails
 		}
 		if !errors.Is(err, ErrForceClosed) { // else the lock was stolen before the client heard of its grant
-			return nil, during(err, "request lock %q", name)
+			return nil, clienterr.During(err, "request lock %q", name)
 		}
 	}
 }
@@ -67,7 +68,7 @@ func (l *Lock) Err() error {
 	if err == nil || errors.Is(err, ErrClosed) || errors.Is(err, ErrFenced) {
 		return err
 	}
-	return refusal(ErrFenced, err, "%s", sentence(err, "lock %q is lost", l.fence.Name))
+	return clienterr.Refusal(ErrFenced, err, "%s", sentence(err, "lock %q is lost", l.fence.Name))
 }
 
 // Return gives the lock back. It waits at most one second for the cluster to store that. It returns

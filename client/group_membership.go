@@ -13,6 +13,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -40,7 +42,7 @@ type membership struct {
 
 // joinLink is a membership's stream.
 type joinLink struct {
-	*link
+	*route.Link
 	stream grpc.BidiStreamingClient[perdurepb.JoinRequest, perdurepb.JoinResponse]
 	first  *perdurepb.Place
 }
@@ -62,21 +64,21 @@ func (m *membership) uses() string { return m.request.Endpoint }
 // join joins a roster.
 func (c *Client) join(ctx context.Context, r *perdurepb.JoinRequest) (*membership, error) {
 	if err := errors.Join(message.ValidName(r.Endpoint), message.ValidName(r.Name)); err != nil {
-		return nil, refusal(ErrInvalidName, err, "%v", err)
+		return nil, clienterr.Refusal(ErrInvalidName, err, "%v", err)
 	}
 	if !utf8.ValidString(r.About) {
-		return nil, refusal(ErrInvalidArgument, nil, "the descriptor is not UTF-8")
+		return nil, clienterr.Refusal(ErrInvalidArgument, nil, "the descriptor is not UTF-8")
 	}
-	r.Member, r.Client, r.Process, r.UnderstandsKept = rand.Uint64()|1, c.cfg.name, c.process, !r.Lock
+	r.Member, r.Client, r.Process, r.UnderstandsKept = rand.Uint64()|1, c.cfg.Name, c.process, !r.Lock
 	m := &membership{c: c, request: r, leaving: make(chan struct{}), done: make(chan struct{})}
 	m.leave = sync.OnceFunc(func() { close(m.leaving) })
 	m.ctx, m.stop = context.WithCancelCause(c.ctx)
 	m.mu.changed, m.mu.lapse = make(chan struct{}), time.AfterFunc(time.Hour, m.lapse)
 	m.mu.lapse.Stop()
-	stream := &resumable[*joinLink]{target: c.router.leaderOf(r.Endpoint), life: m.ctx, policy: resumeAlways, open: m.openLink, serve: m.serve}
+	stream := &route.Resumable[*joinLink]{Target: c.router.LeaderOf(r.Endpoint), Life: m.ctx, Policy: route.ResumeAlways, Open: m.openLink, Serve: m.serve}
 	err := c.adopt(m)
 	if err == nil {
-		err = stream.connect(ctx)
+		err = stream.Connect(ctx)
 	}
 	if err != nil {
 		m.end(err)
@@ -87,13 +89,13 @@ func (c *Client) join(ctx context.Context, r *perdurepb.JoinRequest) (*membershi
 }
 
 // openLink joins at one server.
-func (m *membership) openLink(ctx context.Context, to *link) (*joinLink, error) {
+func (m *membership) openLink(ctx context.Context, to *route.Link) (*joinLink, error) {
 	m.streams++
 	open := proto.CloneOf(m.request)
 	open.Stream, open.Resume = m.streams, m.lockToken() != 0
-	l := &joinLink{link: to}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
-		if l.stream, err = messages.Join(l.ctx); err != nil {
+	l := &joinLink{Link: to}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Join(l.Ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(open) // Recv has the reason if it fails
@@ -109,14 +111,14 @@ func (m *membership) openLink(ctx context.Context, to *link) (*joinLink, error) 
 	if err != nil {
 		return nil, err
 	}
-	l.watch(l.first.HeartbeatMs, l.first.LeaseMs)
+	l.Watch(l.first.HeartbeatMs, l.first.LeaseMs)
 	m.heard(l.first)
 	return l, nil
 }
 
 // run serves the stream until the membership ends.
-func (m *membership) run(stream *resumable[*joinLink]) {
-	err := stream.run()
+func (m *membership) run(stream *route.Resumable[*joinLink]) {
+	err := stream.Run()
 	select {
 	case <-m.leaving: // the last leader may have stored that without an answer
 		err = ErrClosed
@@ -127,9 +129,9 @@ func (m *membership) run(stream *resumable[*joinLink]) {
 
 // serve returns why a link has ended. That is ErrClosed if the client has left.
 func (m *membership) serve(l *joinLink) error {
-	err := l.converse(func() { m.sendLoop(l) }, func() error { return m.receive(l) })
+	err := l.Converse(func() { m.sendLoop(l) }, func() error { return m.receive(l) })
 	switch {
-	case !mayResume(err):
+	case !route.MayResume(err):
 		m.stop(err) // this reason counts, also if the client is about to leave
 	case errors.Is(err, ErrClientTimeout), errors.Is(err, ErrDisconnected):
 		m.forfeit(err) // the leader has given the place away
@@ -140,14 +142,14 @@ func (m *membership) serve(l *joinLink) error {
 // sendLoop sends heartbeats, and the request to leave. The first heartbeat tells the leader that this
 // stream has taken the place of the last.
 func (m *membership) sendLoop(l *joinLink) {
-	tick := time.NewTicker(beat(l.first.HeartbeatMs))
+	tick := time.NewTicker(route.Beat(l.first.HeartbeatMs))
 	defer tick.Stop()
 	for leaving := m.leaving; ; {
 		if l.stream.Send(&perdurepb.JoinRequest{Leave: leaving == nil}) != nil {
 			return // receive finds out why
 		}
 		select {
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 			return
 		case <-leaving:
 			leaving = nil
@@ -164,11 +166,11 @@ func (m *membership) receive(l *joinLink) error {
 			return ErrClosed
 		}
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
-		if l.heard(); r.Place != nil {
+		if l.Heard(); r.Place != nil {
 			if !addKept(r.Place, known) {
-				return refusal(ErrInternal, nil, "server %s has named members that it did not send before", l.address)
+				return clienterr.Refusal(ErrInternal, nil, "server %s has named members that it did not send before", l.Address)
 			}
 			known = r.Place.Members
 		}
@@ -219,7 +221,7 @@ func (m *membership) lapse() {
 	over := !time.Now().Before(m.mu.until)
 	m.mu.Unlock()
 	if over {
-		m.forfeit(refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
+		m.forfeit(clienterr.Refusal(ErrClientTimeout, nil, "the client and the leader did not hear each other within the lease"))
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -356,7 +357,7 @@ func testDisconnectedHolder(t *testing.T) {
 	x.want(err, nil)
 	list, err := x.c.Admin().Locks(x.ctx, "flights")
 	x.want(err, nil)
-	_, err = x.c.Admin().DisconnectClient(x.ctx, list[0].Members[0].ClientID, time.Minute)
+	_, err = admin.New(x.c).DisconnectClient(x.ctx, list[0].Members[0].ClientID, time.Minute)
 	x.want(err, nil)
 	<-l.Done()
 	x.want(l.Err(), client.ErrDisconnected)

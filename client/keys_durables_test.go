@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -31,7 +32,7 @@ endpoints:
 	c, worker := servers.Connect(t), servers.Connect(t, client.WithName("worker"))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	a := c.Admin()
+	a := admin.New(c)
 	_, err := c.Map(ctx, "prices", "mistyped", client.MustExist())
 	check(t, "open a missing map", err, client.ErrNoSuchDurable)
 	_, err = c.Subscribe(ctx, "prices", client.Durable("mistyped"), client.LastValue(), client.MustExist())

@@ -10,7 +10,9 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/client/internal/hook"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/message"
 )
 
@@ -18,7 +20,7 @@ import (
 // continues at the next leader, without gaps. If the cluster has forgotten deletions that it
 // missed, it gets all present values again, and finds out itself what is gone.
 type follower struct {
-	stream  resumable[*keysLink]
+	stream  route.Resumable[*keysLink]
 	request *perdurepb.WatchKeysRequest // for what the application has not got yet
 	opened  *perdurepb.KeysOpened       // the last one
 	take    func([]keyEvent) error      // gets the events; an error ends the follower
@@ -32,9 +34,9 @@ type follower struct {
 	complete bool   // the application was told that it has all values
 	anew     bool   // the next event begins a snapshot that the application has not asked for
 
-	snapshots bool        // see WithNewSnapshots
-	mapID     uint64      // of the durable whose keys the application has; 0 if it is not known
-	place     *hook.Place // where the application is, until a stream has opened there
+	snapshots bool              // see WithNewSnapshots
+	mapID     uint64            // of the durable whose keys the application has; 0 if it is not known
+	place     *forgateway.Place // where the application is, until a stream has opened there
 }
 
 type knownKey struct {
@@ -44,38 +46,38 @@ type knownKey struct {
 
 // keysLink is a stream of keys from one server.
 type keysLink struct {
-	*link
+	*route.Link
 	stream grpc.ServerStreamingClient[perdurepb.WatchKeysResponse]
 	opened *perdurepb.KeysOpened
 }
 
 // watchKeys opens a stream of keys at one server. It completes the request with the endpoint and the
 // client's name.
-func watchKeys(ctx context.Context, to *link, request *perdurepb.WatchKeysRequest) (*keysLink, error) {
-	request.Endpoint, request.Name = to.endpoint, to.router.cfg.name
-	l := &keysLink{link: to}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
-		if l.stream, err = messages.WatchKeys(l.ctx, request); err != nil {
+func watchKeys(ctx context.Context, to *route.Link, request *perdurepb.WatchKeysRequest) (*keysLink, error) {
+	request.Endpoint, request.Name = to.Endpoint, to.Router.Config.Name
+	l := &keysLink{Link: to}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.WatchKeys(l.Ctx, request); err != nil {
 			return err
 		}
 		first, err := l.stream.Recv()
 		if l.opened = first.GetOpened(); err == nil && l.opened == nil {
-			return refusal(ErrInternal, nil, "server %s did not say what it sends", l.address)
+			return clienterr.Refusal(ErrInternal, nil, "server %s did not say what it sends", l.Address)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
-	l.pause()
+	l.Watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	l.Pause()
 	return l, nil
 }
 
 // next waits for a frame. It skips those with which a server learns that its gateway has read a large value.
 func (l *keysLink) next() (*perdurepb.WatchKeysResponse, error) {
 	for {
-		r, err := awaitFrame(l.link, l.stream)
+		r, err := route.AwaitFrame(l.Link, l.stream)
 		if r.GetRoomBytes() == 0 {
 			return r, err
 		}
@@ -92,12 +94,12 @@ type keyEvent struct {
 }
 
 // follow returns a follower that ends with life. The caller sets take, and runs its stream.
-func follow(life context.Context, to target, r *perdurepb.WatchKeysRequest) *follower {
+func follow(life context.Context, to route.Target, r *perdurepb.WatchKeysRequest) *follower {
 	f := &follower{request: r}
-	f.stream = resumable[*keysLink]{
-		target: to, life: life, open: f.openLink, serve: f.serve,
-		resuming: func(err error) {
-			to.router.cfg.log.Info("following keys continues", "endpoint", to.endpoint, "durable", f.opened.GetDurable(), "err", err)
+	f.stream = route.Resumable[*keysLink]{
+		Target: to, Life: life, Open: f.openLink, Serve: f.serve,
+		Resuming: func(err error) {
+			to.Router.Config.Log.Info("following keys continues", "endpoint", to.Endpoint, "durable", f.opened.GetDurable(), "err", err)
 		},
 	}
 	if r.AfterId == 0 {
@@ -127,21 +129,21 @@ func (f *follower) again(err error) bool {
 }
 
 // openLink opens a stream at one server.
-func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
+func (f *follower) openLink(ctx context.Context, to *route.Link) (*keysLink, error) {
 	l, err := watchKeys(ctx, to, f.request)
 	switch {
 	case f.recreates != nil && f.recreates(ctx, err):
 		f.request.Complete = false // the new durable lacks the keys
-		return nil, reopening{err}
+		return nil, route.Reopen(err)
 	case (f.opened != nil || f.snapshots) && f.again(err):
-		return nil, reopening{err}
+		return nil, route.Reopen(err)
 	case err != nil:
 		return nil, err
 	}
 	if !f.continues(l.opened) { // this durable knows nothing of the keys that went with the other
-		l.end()
+		l.End()
 		f.again(ErrCompacted)
-		return nil, reopening{ErrCompacted}
+		return nil, route.Reopen(ErrCompacted)
 	}
 	f.opened, f.request.Start = l.opened, perdurepb.WatchKeysRequest_START_UNSPECIFIED
 	if f.opened.GetNewSnapshot() {
@@ -158,17 +160,17 @@ func (f *follower) openLink(ctx context.Context, to *link) (*keysLink, error) {
 
 // serve passes on what one link brings, and returns why it has ended.
 func (f *follower) serve(l *keysLink) error {
-	defer l.end()
+	defer l.End()
 	for {
 		r, err := l.next()
 		if err != nil {
-			if err = l.reason(err); f.again(err) {
-				return reopening{err}
+			if err = l.Reason(err); f.again(err) {
+				return route.Reopen(err)
 			}
 			return err
 		}
-		if idle := len(r.GetValues()) == 0; idle && l.mayMove(false) {
-			l.move()
+		if idle := len(r.GetValues()) == 0; idle && l.MayMove(false) {
+			l.Move()
 		}
 		if events := f.events(r); len(events) > 0 {
 			events[0].anew, f.anew = f.anew, false

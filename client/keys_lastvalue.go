@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // LastValue requires a last-value durable, or a map. If the durable does not exist, it is created
@@ -42,7 +43,7 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 		kind = perdurepb.Kind_KIND_UNSPECIFIED
 	}
 	if s.cfg.subscriber != "" {
-		return refusal(ErrInvalidArgument, nil, "a subscriber name cannot choose a durable with keys; name the durable")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a subscriber name cannot choose a durable with keys; name the durable")
 	}
 	var declared *perdurepb.SubscribeOpened
 	if s.cfg.hasRules() && s.cfg.kind.keyed() { // without a kind, the first attempt has compared them
@@ -56,7 +57,7 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	}
 	f := follow(s.ctx, s.target(), &perdurepb.WatchKeysRequest{Durable: s.cfg.durable, Kind: kind, Matcher: s.cfg.matcher})
 	f.take = s.queueKeys(f)
-	if err := f.stream.connect(ctx); err != nil {
+	if err := f.stream.Connect(ctx); err != nil {
 		return err
 	}
 	o := f.opened
@@ -68,7 +69,7 @@ func (s *Subscription) subscribeKeys(ctx context.Context) error {
 	s.mu.Unlock()
 	go func() {
 		defer close(s.done)
-		err := f.stream.run()
+		err := f.stream.Run()
 		if isLost(err) {
 			s.awaitQueued()
 		}

@@ -12,7 +12,9 @@ import (
 	"unicode/utf8"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/client/internal/hook"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/message"
 )
 
@@ -98,18 +100,18 @@ func (c *Client) Map(ctx context.Context, endpoint, durable string, opts ...MapO
 	}
 	for _, name := range []string{endpoint, durable} {
 		if err := message.ValidName(name); err != nil {
-			return nil, refusal(ErrInvalidName, err, "%v", err)
+			return nil, clienterr.Refusal(ErrInvalidName, err, "%v", err)
 		}
 	}
 	m := &Map{c: c, endpoint: endpoint, seen: new(mapSeen)}
 	if cfg.mustExist { // a request without a kind creates nothing
 		if _, err := m.get(ctx, &perdurepb.GetKeysRequest{Durable: durable}); err != nil {
-			return nil, during(err, "open map %q of %q", durable, endpoint)
+			return nil, clienterr.During(err, "open map %q of %q", durable, endpoint)
 		}
 	}
-	r, err := m.get(ctx, &perdurepb.GetKeysRequest{Durable: durable, Kind: perdurepb.Kind_KIND_MAP, Name: c.cfg.name})
+	r, err := m.get(ctx, &perdurepb.GetKeysRequest{Durable: durable, Kind: perdurepb.Kind_KIND_MAP, Name: c.cfg.Name})
 	if err != nil {
-		return nil, during(err, "open map %q of %q", durable, endpoint)
+		return nil, clienterr.During(err, "open map %q of %q", durable, endpoint)
 	}
 	m.opened = r.GetOpened()
 	m.gets.m = m
@@ -127,7 +129,7 @@ func (m *Map) recreates(ctx context.Context, err error) bool {
 	}
 	was := m.seen.existed.Load()
 	r, err := m.get(ctx, &perdurepb.GetKeysRequest{
-		Durable: was.GetDurable(), Kind: was.GetKind(), Name: m.c.cfg.name, Lineage: was.GetLineage(), LastId: was.GetLastId(),
+		Durable: was.GetDurable(), Kind: was.GetKind(), Name: m.c.cfg.Name, Lineage: was.GetLineage(), LastId: was.GetLastId(),
 	})
 	if err == nil {
 		m.seen.existed.Store(r.GetOpened())
@@ -175,37 +177,37 @@ func readOptions(opts []ReadOption) (cfg readConfig, err error) {
 
 // call calls the leader, or any server for stale reads, until it answers or an error is permanent.
 func (m *Map) call(ctx context.Context, stale bool, f func(context.Context, perdurepb.MessagesClient) error) error {
-	s := seeking{target: m.c.router.leaderOf(m.endpoint), resumes: m.opened != nil, failed: m.seen.down.set}
-	s.member = stale
+	s := route.Seeking{Target: m.c.router.LeaderOf(m.endpoint), Resumes: m.opened != nil, Failed: m.seen.down.set}
+	s.Member = stale
 	if at := m.leader.Load(); at != nil && !stale {
-		s.hint = *at
+		s.Hint = *at
 	}
-	return s.seek(ctx, func(ctx context.Context, address string) error {
-		p, err := s.router.path(ctx, address)
+	return s.Seek(ctx, func(ctx context.Context, address string) error {
+		p, err := s.Router.Path(ctx, address)
 		if err != nil {
 			return err
 		}
 		trying, cancel := context.WithTimeout(ctx, proposalTimeout)
 		defer cancel()
-		l := s.newLink(trying, address)
-		l.path.Store(p)
-		l.suspect()
-		defer l.end()
-		err = f(l.ctx, perdurepb.NewMessagesClient(p))
+		l := s.NewLink(trying, address)
+		l.Path.Store(p)
+		l.Suspect()
+		defer l.End()
+		err = f(l.Ctx, perdurepb.NewMessagesClient(p))
 		switch {
 		case err == nil:
 			m.seen.down.clear()
-			if s.hint != address && !stale {
+			if s.Hint != address && !stale {
 				m.leader.Store(&address)
 			}
 			return nil
 		case ctx.Err() != nil:
-			return fromStatus(address, err)
+			return clienterr.FromStatus(address, err)
 		case trying.Err() != nil:
-			p.silent()
-			return silence(address, proposalTimeout)
+			p.Silent()
+			return route.Silence(address, proposalTimeout)
 		}
-		return l.reason(err) // another server may lead
+		return l.Reason(err) // another server may lead
 	})
 }
 
@@ -240,7 +242,7 @@ func (m *Map) Get(ctx context.Context, key string, opts ...ReadOption) (Entry, e
 	}
 	e, err := m.gets.get(ctx, key, uint64(omit))
 	if err != nil {
-		return Entry{}, during(err, "get %q from map %s", key, m.opened.GetDurable())
+		return Entry{}, clienterr.During(err, "get %q from map %s", key, m.opened.GetDurable())
 	}
 	return e, nil
 }
@@ -257,7 +259,7 @@ func (m *Map) GetMany(ctx context.Context, keys []string, opts ...ReadOption) ([
 	}
 	r, err := m.get(ctx, ask)
 	if err != nil {
-		return nil, during(err, "get %d keys from map %s", len(keys), m.opened.GetDurable())
+		return nil, clienterr.During(err, "get %d keys from map %s", len(keys), m.opened.GetDurable())
 	}
 	out := make([]Entry, len(keys))
 	for i, v := range r.GetValues() {
@@ -274,7 +276,7 @@ func (m *Map) Len(ctx context.Context, opts ...ReadOption) (int, error) {
 	}
 	r, err := m.get(ctx, &perdurepb.GetKeysRequest{Durable: m.opened.GetDurable(), StaleMs: cfg.stale})
 	if err != nil {
-		return 0, during(err, "count the keys of map %s", m.opened.GetDurable())
+		return 0, clienterr.During(err, "count the keys of map %s", m.opened.GetDurable())
 	}
 	return int(r.GetCount()), nil
 }
@@ -286,7 +288,7 @@ type watchConfig struct {
 	*perdurepb.WatchKeysRequest
 	snapshots bool
 	mapID     uint64
-	place     *hook.Place // nil unless the watch continues a snapshot
+	place     *forgateway.Place // nil unless the watch continues a snapshot
 }
 
 type watchOption func(*watchConfig)
@@ -330,14 +332,14 @@ func AfterRevision(r message.ID) WatchOption {
 // ones replace. See LastValue for an example.
 func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery, error] {
 	return func(yield func(Delivery, error) bool) {
-		ctx, cancel := until(ctx, m.c.ctx)
+		ctx, cancel := route.Until(ctx, m.c.ctx)
 		defer cancel()
 		r := &perdurepb.WatchKeysRequest{Durable: m.opened.GetDurable()}
 		cfg := watchConfig{WatchKeysRequest: r}
 		for _, o := range opts {
 			o.applyWatch(&cfg)
 		}
-		f := follow(ctx, m.c.router.leaderOf(m.endpoint), r)
+		f := follow(ctx, m.c.router.LeaderOf(m.endpoint), r)
 		if f.snapshots = cfg.snapshots; f.snapshots {
 			f.known, f.mapID, f.place = nil, cfg.mapID, cfg.place
 		}
@@ -356,8 +358,8 @@ func (m *Map) Watch(ctx context.Context, opts ...WatchOption) iter.Seq2[Delivery
 			}
 			return nil
 		}
-		if err := f.stream.read(); !errors.Is(err, errEnough) {
-			yield(Delivery{}, during(err, "watch map %s", m.opened.GetDurable()))
+		if err := f.stream.Read(); !errors.Is(err, errEnough) {
+			yield(Delivery{}, clienterr.During(err, "watch map %s", m.opened.GetDurable()))
 		}
 	}
 }
@@ -431,7 +433,7 @@ func (m *Map) encode(messages []*message.Message) ([]byte, error) {
 	b.SetMaxMessageSize(message.HardMaxMessageSize)
 	for _, one := range messages {
 		if err := b.Add(one); err != nil {
-			return nil, during(refusal(ErrInvalidArgument, err, "%v", err), "put into map %s", m.opened.GetDurable())
+			return nil, clienterr.During(clienterr.Refusal(ErrInvalidArgument, err, "%v", err), "put into map %s", m.opened.GetDurable())
 		}
 	}
 	return b.AppendTo(nil, message.Options{}), nil
@@ -460,7 +462,7 @@ func (m *Map) put(ctx context.Context, conditions []*perdurepb.Transaction_Condi
 	post := &perdurepb.Transaction_Post{Endpoint: m.endpoint, Durable: m.opened.GetDurable()}
 	r, err := m.transact(ctx, &perdurepb.Transaction{Posts: []*perdurepb.Transaction_Post{post}, Conditions: conditions, Fences: fencesProto(m.fences...)}, batch)
 	if err != nil {
-		return 0, during(err, "put into map %s", m.opened.GetDurable())
+		return 0, clienterr.During(err, "put into map %s", m.opened.GetDurable())
 	}
 	return r.posts[0], nil
 }
@@ -480,7 +482,7 @@ func (m *Map) remove(ctx context.Context, conditions []*perdurepb.Transaction_Co
 		return err
 	}
 	if _, err := m.transact(ctx, &perdurepb.Transaction{Deletes: m.keys(keys), Conditions: conditions, Fences: fencesProto(m.fences...)}); err != nil {
-		return during(err, "delete from map %s", m.opened.GetDurable())
+		return clienterr.During(err, "delete from map %s", m.opened.GetDurable())
 	}
 	return nil
 }
@@ -494,7 +496,7 @@ func (m *Map) keys(keys []string) []*perdurepb.Transaction_Keys {
 func checkKeys(keys ...string) error {
 	for _, key := range keys {
 		if !utf8.ValidString(key) {
-			return refusal(ErrInvalidArgument, nil, "key %q is not UTF-8", key)
+			return clienterr.Refusal(ErrInvalidArgument, nil, "key %q is not UTF-8", key)
 		}
 	}
 	return nil

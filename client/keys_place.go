@@ -2,23 +2,24 @@ package client
 
 import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/client/internal/hook"
+	"github.com/perdure/perdure/internal/forgateway"
 )
 
 // historyOf joins the lineage of a store and the id of its map. The result is never that lineage, because the factor is odd.
 func historyOf(lineage, mapID uint64) uint64 { return lineage ^ (mapID+1)*0x9e3779b97f4a7c15 }
 
-// place returns where a watcher is after a delivery that comes before the end of its snapshot.
-func (d Delivery) place() hook.Place {
+// Place is for gateways. It returns where a watcher with [WithNewSnapshots] is after a delivery that comes before the end of its snapshot.
+func (d Delivery) Place() forgateway.Place {
 	e := d.event()
 	if e == nil {
-		return hook.Place{}
+		return forgateway.Place{}
 	}
-	return hook.Place{After: uint64(d.ID()), Until: e.began, History: historyOf(d.Version().Lineage, d.MapID())}
+	return forgateway.Place{After: uint64(d.ID()), Until: e.began, History: historyOf(d.Version().Lineage, d.MapID())}
 }
 
-// afterPlace continues a snapshot.
-func afterPlace(p hook.Place) WatchOption {
+// AfterPlace is for gateways. It makes a watch yield the remaining present values, and then the end of the snapshot. If the watch cannot
+// continue there, it begins again as with [WithNewSnapshots].
+func AfterPlace(p forgateway.Place) WatchOption {
 	return watchOption(func(w *watchConfig) {
 		w.AfterId, w.UntilId, w.Start = p.After, p.Until, perdurepb.WatchKeysRequest_START_VERSION
 		w.snapshots, w.place = true, &p

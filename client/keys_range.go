@@ -8,6 +8,8 @@ import (
 	"sync"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 type readOption func(*readConfig)
@@ -39,7 +41,7 @@ const earlyKeys = 16
 func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		r := ranging{m: m, prefix: prefix, early: make(chan Entry, earlyKeys)}
-		ctx, cancel := until(ctx, m.c.ctx)
+		ctx, cancel := route.Until(ctx, m.c.ctx)
 		var reading sync.WaitGroup
 		defer reading.Wait()
 		defer cancel()
@@ -63,7 +65,7 @@ func (m *Map) Range(ctx context.Context, prefix string, opts ...ReadOption) iter
 			}
 		}
 		if failed {
-			yield(Entry{}, during(err, "read map %s", m.opened.GetDurable()))
+			yield(Entry{}, clienterr.During(err, "read map %s", m.opened.GetDurable()))
 		}
 	}
 }
@@ -108,18 +110,18 @@ func (r *ranging) run(ctx context.Context, opts []ReadOption) (err error) {
 		return err
 	}
 	if r.limit < 0 {
-		return refusal(ErrInvalidArgument, nil, "a limit of %d keys: it cannot be negative", r.limit)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a limit of %d keys: it cannot be negative", r.limit)
 	}
 	if err := checkKeys(r.prefix, r.from); err != nil {
 		return err
 	}
-	stream := resumable[*keysLink]{target: r.m.c.router.leaderOf(r.m.endpoint), life: ctx, open: r.openLink, serve: r.serve}
-	stream.member = r.stale > 0
-	return stream.read()
+	stream := route.Resumable[*keysLink]{Target: r.m.c.router.LeaderOf(r.m.endpoint), Life: ctx, Open: r.openLink, Serve: r.serve}
+	stream.Member = r.stale > 0
+	return stream.Read()
 }
 
 // openLink opens a stream at one server.
-func (r *ranging) openLink(ctx context.Context, to *link) (*keysLink, error) {
+func (r *ranging) openLink(ctx context.Context, to *route.Link) (*keysLink, error) {
 	ask := &perdurepb.WatchKeysRequest{
 		Durable: r.m.opened.GetDurable(), Prefix: r.prefix, Once: true, StaleMs: r.stale, Ordered: true, From: r.from, Limit: uint64(r.limit),
 	}
@@ -135,14 +137,14 @@ func (r *ranging) openLink(ctx context.Context, to *link) (*keysLink, error) {
 func (r *ranging) again(ctx context.Context, err error) error {
 	if errors.Is(err, ErrCompacted) || errors.Is(err, ErrEpochChanged) || r.m.recreates(ctx, err) {
 		r.continues = false
-		return reopening{err}
+		return route.Reopen(err)
 	}
 	return err
 }
 
 // serve takes the keys of one stream.
 func (r *ranging) serve(l *keysLink) error {
-	defer l.end()
+	defer l.End()
 	r.rest = nil
 	for whole := false; !whole; {
 		frame, err := l.next()
@@ -150,7 +152,7 @@ func (r *ranging) serve(l *keysLink) error {
 			return &Error{Reason: "UNAVAILABLE", Retryable: true, Message: "the server ended the stream early"}
 		}
 		if err != nil {
-			return r.again(l.ctx, l.reason(err))
+			return r.again(l.Ctx, l.Reason(err))
 		}
 		for _, v := range frame.GetValues() {
 			if err := r.pass(l, v, !r.buffered && !frame.GetPresent()); err != nil {
@@ -187,5 +189,5 @@ func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue, early bool) error {
 }
 
 func (r *ranging) changed() error {
-	return refusal(ErrCompacted, nil, "no server can continue after key %q, because too much has changed since the range began; read it again", r.yielded.last)
+	return clienterr.Refusal(ErrCompacted, nil, "no server can continue after key %q, because too much has changed since the range began; read it again", r.yielded.last)
 }

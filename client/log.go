@@ -72,6 +72,6 @@ func (c *Client) logRefusal(endpoint string, why *Error) {
 
 func (c *Client) logWait(kind waitKind, why error) {
 	if c.waits.admit(kind) {
-		c.cfg.log.Warn("a publish waits", "endpoint", kind.endpoint, "why", why)
+		c.cfg.Log.Warn("a publish waits", "endpoint", kind.endpoint, "why", why)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 )
@@ -16,7 +18,7 @@ import (
 const keptBuffer = 320 << 10
 
 // errNilMessage is the error of a nil message.
-var errNilMessage = refusal(ErrInvalidArgument, nil, "the message is nil")
+var errNilMessage = clienterr.Refusal(ErrInvalidArgument, nil, "the message is nil")
 
 // Publisher publishes to one endpoint. It stores messages in order, each at most
 // once. It survives reconnects; only a permanent error of the endpoint ends it.
@@ -56,7 +58,7 @@ type Publisher struct {
 		doubted     time.Time           // when a server first did not know the session; zero if they know it
 		expiry      *time.Timer         // set while there is no link and retrying ends some day
 		hold        time.Time           // after a rejection: nothing is sent before this time
-		rejections  retries             // of the oldest batch
+		rejections  route.Retries       // of the oldest batch
 		rejected    error               // the last of them
 		unlogged    *Error              // the same, until the receiver has logged the wait
 		throttle    throttle
@@ -78,7 +80,7 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 	p := &Publisher{
 		c: c, endpoint: endpoint,
 		cfg: publisherConfig{
-			retry: c.cfg.retry, batchTarget: DefaultBatchTarget,
+			retry: c.cfg.Retry, batchTarget: DefaultBatchTarget,
 			windowBatches: DefaultWindowBatches, windowBytes: DefaultWindowBytes,
 		},
 		done: make(chan struct{}),
@@ -90,7 +92,7 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 		return nil, err
 	}
 	if err := message.ValidName(endpoint); err != nil {
-		return nil, refusal(ErrInvalidName, err, "endpoint: %v", err)
+		return nil, clienterr.Refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
 	p.ctx, p.stop = context.WithCancelCause(c.ctx)
 	p.mu.win = newWindow(p.cfg.windowBatches, p.cfg.windowBytes)
@@ -103,11 +105,11 @@ func (c *Client) Publisher(ctx context.Context, endpoint string, opts ...Publish
 		return nil, err
 	}
 	stream := p.stream()
-	if err := stream.connect(ctx); err != nil {
+	if err := stream.Connect(ctx); err != nil {
 		p.stop(err)
 		close(p.done)
 		c.release(p)
-		return nil, during(err, "publisher to %q", endpoint)
+		return nil, clienterr.During(err, "publisher to %q", endpoint)
 	}
 	go p.run(stream)
 	return p, nil
@@ -231,7 +233,7 @@ func (b *batch) receipts(store string, n int) []Receipt {
 
 func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 	if len(ms) > message.MaxBatchMessages {
-		return nil, refusal(ErrBatchTooLarge, nil, "%d messages, a batch has at most %d; nothing was sent", len(ms), message.MaxBatchMessages)
+		return nil, clienterr.Refusal(ErrBatchTooLarge, nil, "%d messages, a batch has at most %d; nothing was sent", len(ms), message.MaxBatchMessages)
 	}
 	var builder message.Builder
 	p.mu.Lock()
@@ -241,13 +243,13 @@ func (p *Publisher) encodeBatch(ms []*message.Message) (*batch, error) {
 	var delayed []int
 	for i, m := range ms {
 		if err := p.check(m); err != nil {
-			return nil, during(err, "message %d of %d, nothing was sent", i+1, len(ms))
+			return nil, clienterr.During(err, "message %d of %d, nothing was sent", i+1, len(ms))
 		}
 		switch err := addMessage(&builder, &delayed, m); {
 		case errors.Is(err, message.ErrFull):
-			return nil, refusal(ErrBatchTooLarge, err, "message %d of %d takes the batch over %d bytes; nothing was sent", i+1, len(ms), message.MaxBatchSize)
+			return nil, clienterr.Refusal(ErrBatchTooLarge, err, "message %d of %d takes the batch over %d bytes; nothing was sent", i+1, len(ms), message.MaxBatchSize)
 		case err != nil:
-			return nil, during(encodingError(err), "message %d of %d, nothing was sent", i+1, len(ms))
+			return nil, clienterr.During(encodingError(err), "message %d of %d, nothing was sent", i+1, len(ms))
 		}
 	}
 	b := newBatch()
@@ -372,7 +374,7 @@ func (p *Publisher) Close(ctx context.Context) error {
 	<-p.done
 	p.c.release(p)
 	if err != nil {
-		return errors.Join(during(err, "publisher to %q closed early", p.endpoint), earlier)
+		return errors.Join(clienterr.During(err, "publisher to %q closed early", p.endpoint), earlier)
 	}
 	return earlier
 }
@@ -385,7 +387,7 @@ func (p *Publisher) refused() error {
 	case p.mu.closed:
 		return ErrClosed
 	case p.mu.link == nil && p.cfg.retry == RetryNever:
-		return during(p.mu.down, "publish to %q", p.endpoint)
+		return clienterr.During(p.mu.down, "publish to %q", p.endpoint)
 	}
 	return nil
 }
@@ -440,7 +442,7 @@ func (p *Publisher) recycle(b *batch) {
 func (p *Publisher) waitForSpace(ctx context.Context) error {
 	if p.cfg.failWhenFull {
 		why := sentence(p.waitsFor(), "%d batches of endpoint %q are unconfirmed", len(p.mu.win.batches), p.endpoint)
-		return refusal(ErrWindowFull, nil, "%s; nothing was sent", why)
+		return clienterr.Refusal(ErrWindowFull, nil, "%s; nothing was sent", why)
 	}
 	if p.mu.space == nil {
 		p.mu.space = make(chan struct{})
@@ -452,7 +454,7 @@ func (p *Publisher) waitForSpace(ctx context.Context) error {
 	case <-space:
 		return nil
 	case <-ctx.Done():
-		return refusal(ErrWindowFull, context.Cause(ctx), "no room for endpoint %q in time, nothing was sent: %v", p.endpoint, waited(ctx, p.whyWaiting()))
+		return clienterr.Refusal(ErrWindowFull, context.Cause(ctx), "no room for endpoint %q in time, nothing was sent: %v", p.endpoint, waited(ctx, p.whyWaiting()))
 	}
 }
 

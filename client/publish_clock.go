@@ -4,6 +4,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // clusterClock is the time of a cluster, as a server has told it. It does not depend on the clock
@@ -36,7 +37,7 @@ func (s *Subscription) extend(d Delivery, by time.Duration) error {
 	case d.c.marked(d.pos):
 		return nil
 	case !d.stands():
-		return refusal(ErrNotOwner, nil, "the delivery of message %v has ended; the message is delivered again", d.id)
+		return clienterr.Refusal(ErrNotOwner, nil, "the delivery of message %v has ended; the message is delivered again", d.id)
 	}
 	d.c.note(d.pos).until = time.Now().Add(by)
 	s.mu.ledger.extend(d.id, by)

@@ -96,7 +96,7 @@ func (p *Publisher) reportLoss(o *perdurepb.PublishOpened) {
 		}
 	}
 	if event.Lost > 0 {
-		p.c.cfg.log.Warn("the store has lost what it had confirmed", "endpoint", p.endpoint, "lost", event.Lost)
+		p.c.cfg.Log.Warn("the store has lost what it had confirmed", "endpoint", p.endpoint, "lost", event.Lost)
 		p.c.events.add(event)
 	}
 }

@@ -37,7 +37,7 @@ func TestConfirmedCountsWhatIsCut(t *testing.T) {
 func TestIDsFromAfterAForkAreNotLostByIt(t *testing.T) {
 	const after = 1<<48 + 1 // the first id of epoch 1
 	p := &Publisher{c: &Client{events: &events{wake: newWakeUp()}}}
-	p.c.cfg.log = slog.New(slog.DiscardHandler)
+	p.c.cfg.Log = slog.New(slog.DiscardHandler)
 	p.mu.place = storePlace{store: 1, lineage: 7}
 	p.mu.confirmed.add(1, 3)
 	p.mu.confirmed.add(after, 13)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -49,14 +50,14 @@ func checkMessage(m *message.Message) error {
 	case m == nil:
 		return errNilMessage
 	case m.DeliverAfter < 0:
-		return refusal(ErrInvalidArgument, nil, "DeliverAfter %v is negative", m.DeliverAfter)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "DeliverAfter %v is negative", m.DeliverAfter)
 	case m.DeliverAfter > 0 && !m.DeliverAt.IsZero():
-		return refusal(ErrInvalidArgument, nil, "the message has both DeliverAt and DeliverAfter")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "the message has both DeliverAt and DeliverAfter")
 	}
 	// The store checks this too. But it knows only the rest of a delay, and it would refuse the whole batch.
 	err := message.CheckWait(m.TTL, m.DeliverAfter)
 	if err != nil {
-		return refusal(ErrInvalidArgument, nil, "the message is refused: %v", err)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "the message is refused: %v", err)
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -181,7 +182,7 @@ func testReportsCountDelayedMessages(t *testing.T) {
 	s := newTimedStore(t, startServers(t, 1))
 	_, err := s.p.PublishBatch(s.ctx, []*message.Message{{DeliverAfter: time.Hour}, {DeliverAt: time.Now().Add(time.Hour)}})
 	s.ok(err)
-	a := s.c.Admin()
+	a := admin.New(s.c)
 	d, err := a.Durable(s.ctx, "default", "timed")
 	if err != nil || d.Pending != 2 || d.Delayed != 2 {
 		t.Errorf("the durable: %+v, %v", d, err)

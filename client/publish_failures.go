@@ -3,6 +3,8 @@ package client
 import (
 	"cmp"
 	"sync/atomic"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // A program may drop its Futures, and check only Close. So the publisher counts the failed batches whose Futures nobody has read.
@@ -55,7 +57,7 @@ func (p *Publisher) takeUnreported() error {
 	if u == nil || u.batches.Load() == 0 {
 		return nil
 	}
-	return during(u.err, "earlier messages to %q have failed", p.endpoint)
+	return clienterr.During(u.err, "earlier messages to %q have failed", p.endpoint)
 }
 
 // waitsFor returns why messages have no outcome yet. The lock is held.

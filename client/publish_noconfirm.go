@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // maxUnheard bounds the marks of an unheard. A server reports its progress with each
@@ -85,8 +86,8 @@ func (p *Publisher) tells(r *perdurepb.PublishResponse) {
 	defer p.mu.Unlock()
 	for _, o := range r.Outcomes {
 		if o.Error != nil {
-			p.noteFailure(errorOf(o.Error))
-			p.c.events.dropped(p, p.mu.unheard.of(o.Sequence), ReasonDiscard, errorOf(o.Error))
+			p.noteFailure(clienterr.Of(o.Error))
+			p.c.events.dropped(p, p.mu.unheard.of(o.Sequence), ReasonDiscard, clienterr.Of(o.Error))
 		}
 		p.mu.unheard.heard(o.Sequence) // batches are done in order
 	}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -34,7 +35,7 @@ func (p *Publisher) PublishOnce(ctx context.Context, key string, ms ...*message.
 		return nil, err
 	}
 	if len(ms) == 0 {
-		return nil, refusal(ErrInvalidArgument, nil, "there is no message to publish")
+		return nil, clienterr.Refusal(ErrInvalidArgument, nil, "there is no message to publish")
 	}
 	first, err := p.publishIf(ctx, &perdurepb.Transaction{PublishKey: []byte(key)}, ms...)
 	if err != nil {
@@ -60,7 +61,7 @@ func (t *Tx) Duplicate() bool { return t.duplicate }
 
 func checkPublishKey(key string) error {
 	if key == "" || len(key) > MaxPublishKeyLen {
-		return refusal(ErrInvalidArgument, nil, "the publish key has %d bytes; give 1 to %d", len(key), MaxPublishKeyLen)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "the publish key has %d bytes; give 1 to %d", len(key), MaxPublishKeyLen)
 	}
 	return nil
 }
@@ -76,9 +77,9 @@ func (l *publishLink) outlived(b *batch, sequence uint64) bool {
 }
 
 func errOutlived(b *batch) error {
-	err := refusal(ErrTimeout, nil, "the messages have waited for 9 minutes, so their publish key may not prevent a second copy any more")
+	err := clienterr.Refusal(ErrTimeout, nil, "the messages have waited for 9 minutes, so their publish key may not prevent a second copy any more")
 	if b.handed > 1 { // an earlier stream had them
-		return unknown(err)
+		return clienterr.Unknown(err)
 	}
 	return err
 }

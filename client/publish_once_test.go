@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -87,7 +88,7 @@ func testPublishOnce(t *testing.T) {
 	done := sure(c.TxOnce("done").Publish("orders", body("done")).AckReceipts(job).Commit(ctx))(f)
 	f.repeats(done)(c.TxOnce("done").Publish("orders", body("done")).AckReceipts(job).Commit(ctx))
 
-	sure(c.Admin().SetReadOnly(ctx, "main", "orders", true))(f)
+	sure(admin.New(c).SetReadOnly(ctx, "main", "orders", true))(f)
 	f.fails(client.ErrReadOnly, "")(p.PublishOnce(ctx, "new", batch...))
 	f.repeats(first)(p.PublishOnce(ctx, "k", batch...))
 
@@ -113,7 +114,7 @@ func testPublishKeysThroughAChangeOfLeader(t *testing.T) {
 	loose := sure(c.Publisher(ctx, "loose"))(f)
 	sure(p.PublishOnce(ctx, "taken", body("first")))(f)
 	confirmed := sure(loose.PublishOnce(ctx, "taken", body("first")))(f)
-	leader := sure(c.Admin().LeadCluster(ctx, "main", "main-2"))(f).Server
+	leader := sure(admin.New(c).LeadCluster(ctx, "main", "main-2"))(f).Server
 
 	const callers, keys = 8, 20
 	var ids [callers][keys]message.ID
@@ -167,10 +168,10 @@ func testPublishKeysSurviveRestartMoveAndRestore(t *testing.T) {
 	f.servers.Restart("s1")
 	f.repeats(later)(publish("later"))
 
-	definition := string(sure(f.c.Admin().GetRealm(f.ctx, 0))(f).Document)
-	sure(f.c.Admin().SuspendCluster(f.ctx, "main"))(f)
+	definition := string(sure(admin.New(f.c).GetRealm(f.ctx, 0))(f).Document)
+	sure(admin.New(f.c).SuspendCluster(f.ctx, "main"))(f)
 	f.servers.Apply(strings.Replace(definition, "{name: orders, retention", "{name: orders, durability: async, retention", 1))
-	f.check(f.c.Admin().ResumeCluster(f.ctx, "main"))
+	f.check(admin.New(f.c).ResumeCluster(f.ctx, "main"))
 	f.repeats(later)(publish("later"))
 
 	f = newForking(t, 1, "sync", "{name: m1, server: s1}")
@@ -194,7 +195,7 @@ func testCloseEndsTheSession(t *testing.T) {
 		t.Helper()
 		f.until(func() error {
 			var manifest struct{ Sessions int }
-			saved := sure(f.c.Admin().SaveCluster(ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }}))(f)
+			saved := sure(admin.New(f.c).SaveCluster(ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }}))(f)
 			if f.check(json.Unmarshal(saved.Manifest, &manifest)); manifest.Sessions != want {
 				return fmt.Errorf("%d sessions, want %d", manifest.Sessions, want)
 			}

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -103,7 +105,7 @@ func (p *Publisher) sendNext(l *publishLink) {
 
 // sendLoop sends what is ready when woken, and heartbeats.
 func (p *Publisher) sendLoop(l *publishLink) {
-	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
+	tick := time.NewTicker(route.Beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
 	for {
 		silent := false
@@ -111,20 +113,20 @@ func (p *Publisher) sendLoop(l *publishLink) {
 		case <-l.wake:
 		case <-tick.C:
 			silent = true
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 			return
 		}
 		p.mu.Lock()
-		if l.inFlight > 0 && time.Since(l.progress) > 2*l.silence {
+		if l.inFlight > 0 && time.Since(l.progress) > 2*l.Silence {
 			// The server sends heartbeats, but no outcomes. Open another stream: that does
 			// no harm, since a batch that is sent twice is stored once.
-			l.cancel(silence(l.address, 2*l.silence))
+			l.Cancel(route.Silence(l.Address, 2*l.Silence))
 		}
 		if silent && l.inFlight > 0 {
-			l.late(l.progress)
+			l.Late(l.progress)
 		}
-		if silent && !l.opened.Noconfirm && l.mayMove(l.inFlight > 0) {
-			l.move()
+		if silent && !l.opened.Noconfirm && l.MayMove(l.inFlight > 0) {
+			l.Move()
 		}
 		if silent && !l.sending {
 			if !l.sent {
@@ -132,7 +134,7 @@ func (p *Publisher) sendLoop(l *publishLink) {
 			}
 			l.sent = false
 		}
-		for l.ctx.Err() == nil && !l.sending && p.mu.link == l && p.ready() {
+		for l.Ctx.Err() == nil && !l.sending && p.mu.link == l && p.ready() {
 			p.sendNext(l)
 		}
 		p.mu.Unlock()
@@ -170,9 +172,9 @@ func (p *Publisher) receive(l *publishLink) error {
 	for {
 		if err := l.stream.RecvMsg(&l.received); err != nil {
 			l.over = errors.Is(err, io.EOF)
-			return l.reason(err)
+			return l.Reason(err)
 		}
-		l.heard()
+		l.Heard()
 		if l.received.Time != 0 {
 			p.mu.Lock()
 			p.mu.clock.set(l.received.Time)
@@ -219,7 +221,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 	if o.Sequence > w.first && o.Sequence <= last && o.Attempt == w.attempt {
 		return &Error{
 			Reason: "SEQUENCE_GAP", Retryable: true, LastSequence: w.first - 1,
-			Message: fmt.Sprintf("server %s answered batch %d and not %d", l.address, o.Sequence, w.first),
+			Message: fmt.Sprintf("server %s answered batch %d and not %d", l.Address, o.Sequence, w.first),
 		}
 	}
 	if o.Sequence != w.first || w.handed == 0 {
@@ -229,7 +231,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 		return nil
 	}
 	if o.Error == nil || o.Error.Reason == perdurepb.Reason_REASON_RECEIPT_FORGOTTEN {
-		p.mu.rejections = retries{}
+		p.mu.rejections = route.Retries{}
 		p.remember(o)
 		b := w.confirm()
 		l.measure(l.progress.Sub(b.left))
@@ -247,7 +249,7 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 	if o.Attempt != w.attempt {
 		return nil // the attempt is over
 	}
-	err := errorOf(o.Error)
+	err := clienterr.Of(o.Error)
 	switch o.Error.Reason {
 	case perdurepb.Reason_REASON_SESSION_UNKNOWN:
 		w.sessionEnded()
@@ -297,10 +299,10 @@ func (p *Publisher) outcome(l *publishLink, o *perdurepb.PublishOutcome) error {
 // It returns false if the retry duration of that batch is over.
 func (p *Publisher) retryLater(l *publishLink, err error) bool {
 	oldest, tries := p.mu.win.batches[0], &p.mu.rejections
-	tries.duration, tries.since = p.cfg.retry, p.mu.throttle.waitsSince(oldest)
-	pause, ok := tries.next()
+	tries.Duration, tries.Since = p.cfg.retry, p.mu.throttle.waitsSince(oldest)
+	pause, ok := tries.Next()
 	if !ok {
-		p.mu.rejections = retries{}
+		p.mu.rejections = route.Retries{}
 		p.c.events.gaveUp(p, oldest.count, err)
 		return false
 	}

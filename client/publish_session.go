@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -58,7 +59,7 @@ func (p *Publisher) addBatch(ctx context.Context, ms []*message.Message) Future 
 		return Future{b: failedBatch(context.Cause(ctx))} // definite: not sent
 	}
 	if len(ms) == 0 {
-		return Future{b: failedBatch(refusal(ErrInvalidArgument, nil, "the batch has no messages"))}
+		return Future{b: failedBatch(clienterr.Refusal(ErrInvalidArgument, nil, "the batch has no messages"))}
 	}
 	b, err := p.encodeBatch(ms)
 	if err == nil {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -15,7 +16,7 @@ import (
 // Publisher, Publish works again after a permanent error, such as a missing permission, has passed.
 func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Message) (Receipt, error) {
 	if err := message.ValidName(endpoint); err != nil {
-		return Receipt{}, refusal(ErrInvalidName, err, "endpoint: %v", err)
+		return Receipt{}, clienterr.Refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
 	return c.publish(ctx, sharedKey{endpoint: endpoint}, m)
 }
@@ -24,10 +25,10 @@ func (c *Client) Publish(ctx context.Context, endpoint string, m *message.Messag
 func (c *Client) publish(ctx context.Context, key sharedKey, m *message.Message) (Receipt, error) {
 	endpoint := key.endpoint
 	if _, err := c.route(ctx, endpoint, false); err != nil { // the client keeps nothing for a wrong name
-		return Receipt{}, during(err, "publish to %q", endpoint)
+		return Receipt{}, clienterr.During(err, "publish to %q", endpoint)
 	}
 	p, err := c.shared(key).get(ctx, func() (*Publisher, error) {
-		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, publisherOption(func(cfg *publisherConfig) { cfg.impatient, cfg.bySubject = true, key.bySubject }))
+		return c.confirmedPublisher(ctx, endpoint, c.cfg.Retry, publisherOption(func(cfg *publisherConfig) { cfg.impatient, cfg.bySubject = true, key.bySubject }))
 	})
 	if err != nil {
 		return Receipt{}, err

@@ -10,13 +10,15 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
 // publishLink is a publisher's stream. The publisher's lock guards sending and the
 // fields after it.
 type publishLink struct {
-	*link
+	*route.Link
 	stream   grpc.BidiStreamingClient[perdurepb.PublishRequest, perdurepb.PublishResponse]
 	opened   *perdurepb.PublishOpened
 	asked    uint64 // the session that was asked for
@@ -40,11 +42,11 @@ type publishLink struct {
 
 // stream returns the publisher's stream. It outlasts the retry duration, which limits only how long each
 // message waits.
-func (p *Publisher) stream() *resumable[*publishLink] {
-	return &resumable[*publishLink]{
-		target: target{router: p.c.router, endpoint: p.endpoint, retry: p.cfg.retry},
-		life:   p.ctx, policy: resumeForever, open: p.openLink, serve: p.serve,
-		failed: p.noteOutage,
+func (p *Publisher) stream() *route.Resumable[*publishLink] {
+	return &route.Resumable[*publishLink]{
+		Target: route.Target{Router: p.c.router, Endpoint: p.endpoint, Retry: p.cfg.retry},
+		Life:   p.ctx, Policy: route.ResumeForever, Open: p.openLink, Serve: p.serve,
+		Failed: p.noteOutage,
 	}
 }
 
@@ -69,11 +71,11 @@ func (p *Publisher) oldest() *batch {
 }
 
 // run serves the stream until the publisher ends.
-func (p *Publisher) run(stream *resumable[*publishLink]) {
+func (p *Publisher) run(stream *route.Resumable[*publishLink]) {
 	defer close(p.done)
-	err := stream.run()
+	err := stream.Run()
 	if p.ctx.Err() == nil {
-		p.c.cfg.log.Error("publisher ended", "endpoint", p.endpoint, "err", err)
+		p.c.cfg.Log.Error("publisher ended", "endpoint", p.endpoint, "err", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -84,9 +86,9 @@ func (p *Publisher) run(stream *resumable[*publishLink]) {
 func (p *Publisher) serve(l *publishLink) error {
 	err := l.unfit
 	if err != nil {
-		l.end()
+		l.End()
 	} else {
-		err = l.converse(func() { p.sendLoop(l) }, func() error { return p.receive(l) })
+		err = l.Converse(func() { p.sendLoop(l) }, func() error { return p.receive(l) })
 		if drained := p.detach(l, err); drained != nil {
 			close(drained)
 			<-p.ctx.Done() // Close ends the publisher, so it needs no other stream
@@ -96,11 +98,11 @@ func (p *Publisher) serve(l *publishLink) error {
 }
 
 // openLink opens a stream at one server, resuming the session if there is one.
-func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error) {
+func (p *Publisher) openLink(ctx context.Context, to *route.Link) (*publishLink, error) {
 	p.mu.Lock()
 	open := &perdurepb.PublishOpen{
 		Endpoint: p.endpoint, StoreId: p.mu.win.store,
-		Session: p.mu.win.session, Epoch: p.mu.win.epoch, Name: p.c.cfg.name, Process: p.c.process,
+		Session: p.mu.win.session, Epoch: p.mu.win.epoch, Name: p.c.cfg.Name, Process: p.c.process,
 		Confirm: p.cfg.confirm, Nonpersistent: p.cfg.nonpersistent, BySubject: p.cfg.bySubject, MustBeWanted: p.cfg.mustBeWanted,
 		Lineage: p.mu.place.lineage,
 		// Once a bound publisher has begun, a loss would give its batches other numbers.
@@ -108,9 +110,9 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 	}
 	open.FirstUnconfirmed, open.Unconfirmed = p.mu.win.first, uint32(p.mu.win.sent())
 	p.mu.Unlock()
-	l := &publishLink{link: to, asked: open.Session, wake: newWakeUp()}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
-		if l.stream, err = messages.Publish(l.ctx); err != nil {
+	l := &publishLink{Link: to, asked: open.Session, wake: newWakeUp()}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Publish(l.Ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(&perdurepb.PublishRequest{Open: open}) // Recv has the reason if it fails
@@ -128,11 +130,11 @@ func (p *Publisher) openLink(ctx context.Context, to *link) (*publishLink, error
 		return nil, p.doubt(err)
 	case sessionGone(err): // or its store is gone; the next try opens a new session
 		p.forgetSession(err)
-		return nil, reopening{err}
+		return nil, route.Reopen(err)
 	case err != nil:
 		return nil, err
 	}
-	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
+	l.Watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	l.unfit = p.attach(l)
 	return l, nil
 }
@@ -197,7 +199,7 @@ func (p *Publisher) forgetSession(why error) {
 // attach makes l the stream of the publisher. It returns an error if the session of l is no longer
 // the publisher's.
 func (p *Publisher) attach(l *publishLink) error {
-	p.c.cfg.log.Info("publisher connected", "endpoint", p.endpoint, "server", l.address, "relay", l.path.Load().relay(), "session", l.opened.Session)
+	p.c.cfg.Log.Info("publisher connected", "endpoint", p.endpoint, "server", l.Address, "relay", l.Path.Load().Relay(), "session", l.opened.Session)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if l.asked != p.mu.win.session {
@@ -207,12 +209,12 @@ func (p *Publisher) attach(l *publishLink) error {
 	p.reportLoss(l.opened)
 	p.mu.history = History{l.opened.Lineage, l.opened.Forks, message.ID(l.opened.ReusedId)}
 	unknown, ok := p.mu.win.opened(l.opened)
-	p.endUnknown(unknown, refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.address))
+	p.endUnknown(unknown, clienterr.Refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.Address))
 	if len(unknown) > 0 {
-		p.broken(refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.address))
+		p.broken(clienterr.Refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.Address))
 	}
 	if !ok {
-		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: fmt.Sprintf("server %s has stored up to batch %d of the session, which does not fit what was sent", l.address, l.opened.LastSequence)}
+		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: fmt.Sprintf("server %s has stored up to batch %d of the session, which does not fit what was sent", l.Address, l.opened.LastSequence)}
 		p.broken(p.mu.down)
 		return p.mu.down
 	}
@@ -236,7 +238,7 @@ func (p *Publisher) attach(l *publishLink) error {
 // detach records why the stream ended. It returns the channel on which Close waits for that, or nil.
 func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {
 	if p.ctx.Err() == nil && !l.over {
-		p.c.cfg.log.Info("publisher's stream ended", "endpoint", p.endpoint, "err", err)
+		p.c.cfg.Log.Info("publisher's stream ended", "endpoint", p.endpoint, "err", err)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -245,7 +247,7 @@ func (p *Publisher) detach(l *publishLink, err error) (drained chan struct{}) {
 		p.c.events.dropped(p, lost, ReasonReconnect, err)
 	}
 	if !l.over && l.handed > l.done {
-		p.mu.cut = unknown(err)
+		p.mu.cut = clienterr.Unknown(err)
 	}
 	p.mu.win.lost()
 	p.expire()
@@ -272,7 +274,7 @@ func (p *Publisher) end(err error) {
 }
 
 func (p *Publisher) endUnknown(batches []*batch, why error) {
-	p.giveUp(batches, unknown(why))
+	p.giveUp(batches, clienterr.Unknown(why))
 }
 
 // giveUp ends batches that are not stored, or may not be.
@@ -313,7 +315,7 @@ func (p *Publisher) expire() {
 	if p.mu.link != nil || p.cfg.retry == RetryForever {
 		return
 	}
-	why := timedOut(p.cfg.retry, p.mu.down)
+	why := route.TimedOut(p.cfg.retry, p.mu.down)
 	limit := time.Now().Add(-p.cfg.retry)
 	if p.mu.throttle.advanced.After(limit) {
 		p.armExpiry()

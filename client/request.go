@@ -8,6 +8,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -69,10 +71,10 @@ func (c *Client) request(ctx context.Context, to replyKey, m *message.Message) (
 		return reply, errNilMessage
 	}
 	if err := message.ValidName(to.endpoint); err != nil {
-		return reply, refusal(ErrInvalidName, err, "endpoint: %v", err)
+		return reply, clienterr.Refusal(ErrInvalidName, err, "endpoint: %v", err)
 	}
 	if to.publishKey != "" && c.crowded(to.endpoint) { // it would open a stream for a refusal
-		full := refusal(ErrOverloaded, nil, "the store of endpoint %q is full, and %d calls wait for room; this attempt was not sent; try again later",
+		full := clienterr.Refusal(ErrOverloaded, nil, "the store of endpoint %q is full, and %d calls wait for room; this attempt was not sent; try again later",
 			to.endpoint, c.cfg.roomWaiters)
 		full.Retryable = true
 		return reply, full
@@ -90,14 +92,14 @@ func (c *Client) request(ctx context.Context, to replyKey, m *message.Message) (
 		reply, err = s.requestOnce(ctx, *m)
 	}
 	if err != nil {
-		return message.Message{}, during(err, "request to %q", to.endpoint)
+		return message.Message{}, clienterr.During(err, "request to %q", to.endpoint)
 	}
 	return reply, nil
 }
 
 // request publishes a request, and waits for its reply.
 func (s *replyStream) request(ctx context.Context, m message.Message) (message.Message, error) {
-	ctx, cancel := until(ctx, s.ctx)
+	ctx, cancel := route.Until(ctx, s.ctx)
 	defer cancel()
 	number, answer, err := s.expect(ctx)
 	if err != nil {
@@ -122,7 +124,7 @@ func awaitReply(ctx context.Context, answer <-chan replyAnswer, err error) (mess
 		case a := <-answer:
 			return decodeReply(a)
 		case <-ctx.Done():
-			err = unknown(fmt.Errorf("the request was stored, but no reply came: %w", context.Cause(ctx)))
+			err = clienterr.Unknown(fmt.Errorf("the request was stored, but no reply came: %w", context.Cause(ctx)))
 		}
 	}
 	select {
@@ -139,7 +141,7 @@ func decodeReply(a replyAnswer) (m message.Message, err error) {
 		m, err = b.Message(0)
 	}
 	if err != nil {
-		return m, unknown(refusal(ErrBatchCorrupt, err, "the reply does not decode: %v", err))
+		return m, clienterr.Unknown(clienterr.Refusal(ErrBatchCorrupt, err, "the reply does not decode: %v", err))
 	}
 	if a.rejected {
 		return message.Message{}, rejectedFor(m.Body)
@@ -168,22 +170,22 @@ func (s *replyStream) publish(ctx context.Context, m *message.Message) error {
 
 // retry returns how long the client tries to store a request.
 func (s *replyStream) retry() time.Duration {
-	if s.c.cfg.retry == RetryForever {
+	if s.c.cfg.Retry == RetryForever {
 		return requestRetry
 	}
-	return min(requestRetry, s.c.cfg.retry)
+	return min(requestRetry, s.c.cfg.Retry)
 }
 
 // wanted returns the error of publishing a request, or ErrNoReplier if no durable has the request.
 func (s *replyStream) wanted(receipts []Receipt, err error) error {
 	if errors.Is(err, ErrUnwanted) {
-		return refusal(ErrNoReplier, err, "no durable at endpoint %s wants the request; start a replier, or check the matcher of its durable", s.endpoint)
+		return clienterr.Refusal(ErrNoReplier, err, "no durable at endpoint %s wants the request; start a replier, or check the matcher of its durable", s.endpoint)
 	}
 	if err != nil {
 		return err
 	}
 	if r := receipts[0]; !r.Interested && r.ID != 0 { // without an id, the store has forgotten the receipt
-		return refusal(ErrNoReplier, nil, "no durable of store %s wants the request; start a replier, or check the matcher of its durable", r.Store)
+		return clienterr.Refusal(ErrNoReplier, nil, "no durable of store %s wants the request; start a replier, or check the matcher of its durable", r.Store)
 	}
 	return nil
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -42,7 +44,7 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 		}
 		s.stop(ErrClosed) // without a farewell, so the replier waits for a repeat
 	}()
-	ctx, cancel := until(ctx, s.ctx)
+	ctx, cancel := route.Until(ctx, s.ctx)
 	defer cancel()
 	if m.TTL == 0 || m.TTL > PublishKeyWindow {
 		m.TTL = PublishKeyWindow
@@ -76,12 +78,12 @@ func (s *replyStream) requestOnce(ctx context.Context, m message.Message) (reply
 		}
 		tx.into[0].content = plain.into[0].content
 		if err = tx.prepare(ctx); err == nil {
-			tx.under.tries = *retryFor(s.retry()) // for a full store
+			tx.under.tries = *route.RetryFor(s.retry()) // for a full store
 			err = s.wanted(tx.try(ctx))
 		}
 	}
 	if reply, err = awaitReply(ctx, answer, err); errors.Is(err, ErrForceClosed) {
-		err = unknown(fmt.Errorf("a later call with the same key waits for the reply: %w", ErrForceClosed))
+		err = clienterr.Unknown(fmt.Errorf("a later call with the same key waits for the reply: %w", ErrForceClosed))
 	}
 	return reply, err
 }

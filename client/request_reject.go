@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -18,9 +19,9 @@ func rejectionOf(request uint64) uint64 { return ^request }
 // rejectedFor returns the error of a rejected request.
 func rejectedFor(reason []byte) error {
 	if len(reason) == 0 {
-		return refusal(ErrRejected, nil, "a subscriber has rejected the request without a reason; look at its log, or at the dead letters")
+		return clienterr.Refusal(ErrRejected, nil, "a subscriber has rejected the request without a reason; look at its log, or at the dead letters")
 	}
-	return refusal(ErrRejected, nil, "a subscriber has rejected the request: %q", boundedReason(string(reason)))
+	return clienterr.Refusal(ErrRejected, nil, "a subscriber has rejected the request: %q", boundedReason(string(reason)))
 }
 
 // answerRejected tells the caller of a request that it is rejected. It does not wait.
@@ -43,7 +44,7 @@ func (c *Client) answerRejected(endpoint string, inbox []byte, request uint64, r
 				continue
 			}
 			if err != nil && s.ctx.Err() == nil {
-				c.cfg.log.Info("caller of a rejected request was not told", "endpoint", endpoint, "err", err)
+				c.cfg.Log.Info("caller of a rejected request was not told", "endpoint", endpoint, "err", err)
 			}
 			return
 		}

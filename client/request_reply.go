@@ -6,6 +6,8 @@ import (
 	"encoding/hex"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -86,7 +88,7 @@ func encodeReply(request uint64, m *message.Message) (*perdurepb.Reply, error) {
 }
 
 func notARequest(id message.ID, durable string) error {
-	return refusal(ErrInvalidArgument, nil, "message %v of durable %s is not a request; check IsRequest before Reply", id, durable)
+	return clienterr.Refusal(ErrInvalidArgument, nil, "message %v of durable %s is not a request; check IsRequest before Reply", id, durable)
 }
 
 // reply answers the request in message id.
@@ -105,45 +107,45 @@ func (c *Client) reply(ctx context.Context, endpoint string, id message.ID, inbo
 	ctx, cancel := context.WithTimeoutCause(ctx, replyTimeout, ErrTimeout)
 	defer cancel()
 	if confirmed, err = s.reply(ctx, inbox, r); err != nil {
-		return false, during(err, "reply to message %v of %q", id, s.endpoint)
+		return false, clienterr.During(err, "reply to message %v of %q", id, s.endpoint)
 	}
 	return confirmed, nil
 }
 
 // reply sends a reply until it has a final outcome.
 func (s *replyStream) reply(ctx context.Context, inbox []byte, r *perdurepb.Reply) (confirmed bool, err error) {
-	ctx, cancel := until(ctx, s.ctx)
+	ctx, cancel := route.Until(ctx, s.ctx)
 	defer cancel()
 	ticket, answer, err := s.expect(ctx)
 	if err != nil {
 		return false, err
 	}
 	defer s.forget(ticket)
-	var wait pauses
+	var wait route.Pauses
 	for sent := false; ; {
 		l, err := s.connected(ctx)
 		if err != nil {
 			if sent {
-				err = unknown(err)
+				err = clienterr.Unknown(err)
 			}
 			return false, err
 		}
 		select {
 		case l.out <- &perdurepb.RepliesRequest{Reply: r, Inbox: inbox, Ticket: ticket}:
 			sent = true
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 		case <-ctx.Done():
 		}
 		select {
 		case a := <-answer:
 			if e := a.outcome.GetError(); e != nil {
-				return false, errorOf(e)
+				return false, clienterr.Of(e)
 			}
 			if !a.outcome.GetAgain() {
 				return a.outcome.GetReceived(), nil
 			}
-			sleep(ctx, wait.next())
-		case <-l.ctx.Done():
+			route.Sleep(ctx, wait.Next())
+		case <-l.Ctx.Done():
 		case <-ctx.Done():
 		}
 	}

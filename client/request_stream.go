@@ -12,6 +12,8 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 )
 
 // maxExpected bounds the calls of Request or Reply that use a replyStream at once. It equals the server's
@@ -66,7 +68,7 @@ type replyAnswer struct {
 
 // replyLink is one stream of a replyStream.
 type replyLink struct {
-	*link
+	*route.Link
 	stream   grpc.BidiStreamingClient[perdurepb.RepliesRequest, perdurepb.RepliesResponse]
 	opened   *perdurepb.RepliesResponse
 	out      chan *perdurepb.RepliesRequest
@@ -122,7 +124,7 @@ func (s *replyStream) Close(context.Context) error {
 	l := s.mu.link
 	s.mu.Unlock()
 	if l != nil {
-		awaitGrace(l.ctx.Done())
+		awaitGrace(l.Ctx.Done())
 	}
 	s.stop(ErrClosed)
 	<-s.done
@@ -136,16 +138,16 @@ func (s *replyStream) run() {
 	case <-s.begun:
 	case <-s.ctx.Done():
 	}
-	stream := resumable[*replyLink]{
-		target: s.c.router.leaderOf(s.endpoint), life: s.ctx, policy: resumeAlways, open: s.openLink, serve: s.serve,
-		resuming: func(err error) { s.c.cfg.log.Info("stream of replies lost", "endpoint", s.endpoint, "err", err) },
-		failed: func(err error) {
+	stream := route.Resumable[*replyLink]{
+		Target: s.c.router.LeaderOf(s.endpoint), Life: s.ctx, Policy: route.ResumeAlways, Open: s.openLink, Serve: s.serve,
+		Resuming: func(err error) { s.c.cfg.Log.Info("stream of replies lost", "endpoint", s.endpoint, "err", err) },
+		Failed: func(err error) {
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			s.mu.down = err
 		},
 	}
-	err := stream.read()
+	err := stream.Read()
 	s.c.mu.Lock()
 	delete(s.c.mu.replyStreams, s.replyKey)
 	s.c.mu.Unlock()
@@ -155,27 +157,27 @@ func (s *replyStream) run() {
 }
 
 // openLink opens a stream at one server.
-func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error) {
-	l := &replyLink{link: to, out: make(chan *perdurepb.RepliesRequest), wake: newWakeUp()}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+func (s *replyStream) openLink(ctx context.Context, to *route.Link) (*replyLink, error) {
+	l := &replyLink{Link: to, out: make(chan *perdurepb.RepliesRequest), wake: newWakeUp()}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		open := messages.Reply
 		if s.inbox {
 			open = messages.Inbox
 		}
-		if l.stream, err = open(l.ctx); err != nil {
+		if l.stream, err = open(l.Ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(&perdurepb.RepliesRequest{Endpoint: s.endpoint, Secret: s.secret, PublishKey: s.digest}) // Recv has the reason
 		l.opened, err = l.stream.Recv()
 		if why := l.opened.GetUnsupported(); why != "" {
-			return refusal(ErrUnsupported, nil, "%s", why)
+			return clienterr.Refusal(ErrUnsupported, nil, "%s", why)
 		}
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	l.Watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.mu.replaced)
@@ -185,7 +187,7 @@ func (s *replyStream) openLink(ctx context.Context, to *link) (*replyLink, error
 
 // serve returns why a link has ended.
 func (s *replyStream) serve(l *replyLink) error {
-	err := l.converse(func() { s.send(l) }, func() error { return s.receive(l) })
+	err := l.Converse(func() { s.send(l) }, func() error { return s.receive(l) })
 	select {
 	case <-s.closing:
 		return ErrClosed
@@ -193,14 +195,14 @@ func (s *replyStream) serve(l *replyLink) error {
 	}
 	// The server has handled an abandoned attempt to connect after this one. With a key, a repeat has taken the inbox.
 	if errors.Is(err, ErrForceClosed) && s.publishKey == "" {
-		return reopening{err}
+		return route.Reopen(err)
 	}
 	return err
 }
 
 // send sends replies, confirmations and heartbeats until the stream ends.
 func (s *replyStream) send(l *replyLink) {
-	tick := time.NewTicker(beat(l.opened.GetHeartbeatMs()))
+	tick := time.NewTicker(route.Beat(l.opened.GetHeartbeatMs()))
 	defer tick.Stop()
 	for last := false; !last; {
 		frame := new(perdurepb.RepliesRequest)
@@ -208,12 +210,12 @@ func (s *replyStream) send(l *replyLink) {
 		case frame = <-l.out:
 		case <-l.wake:
 		case <-tick.C:
-			if l.mayMove(len(s.places) > 0) {
-				l.move()
+			if l.MayMove(len(s.places) > 0) {
+				l.Move()
 			}
 		case <-s.closing:
 			last = true
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 			return
 		}
 		frame.Received = l.received.Swap(0)
@@ -229,9 +231,9 @@ func (s *replyStream) receive(l *replyLink) error {
 	for {
 		frame, err := l.stream.Recv()
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
-		l.heard()
+		l.Heard()
 		if r := frame.GetReply(); r != nil {
 			l.received.Add(1) // first, because the caller may close the client at once
 			l.wake.nudge()
@@ -290,10 +292,10 @@ func (s *replyStream) connected(ctx context.Context) (*replyLink, error) {
 		s.mu.Unlock()
 		switch {
 		case ctx.Err() != nil && down != nil && s.ctx.Err() == nil:
-			return nil, endOf(ctx, down)
+			return nil, route.EndOf(ctx, down)
 		case ctx.Err() != nil:
 			return nil, context.Cause(ctx)
-		case l != nil && l.ctx.Err() == nil:
+		case l != nil && l.Ctx.Err() == nil:
 			return l, nil
 		}
 		select {

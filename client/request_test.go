@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -334,7 +335,7 @@ func testRequestPermissions(t *testing.T) {
 	r := &requestRig{Cluster: startServers(t, 1, perduretest.Realm(definition)), t: t, ctx: txContext(t)}
 	users := map[string]*client.Client{}
 	for _, name := range []string{"guest", "cook"} {
-		must[bool](t)(r.Connect(t).Admin().AddUser(r.ctx, name, password))
+		must[bool](t)(admin.New(r.Connect(t)).AddUser(r.ctx, name, password))
 		users[name] = r.Connect(t, client.WithCredentials(client.Password(name, password)))
 	}
 	apply := func(cook string) {

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // A call that no server knows ends with ErrUnsupported.
@@ -17,7 +18,7 @@ func TestCallsThatNoServerKnows(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect()
 		defer closeAll(t, c)
-		ctx, a := t.Context(), c.Admin()
+		ctx, a := t.Context(), admin.New(c)
 		_, err := a.Stats(ctx, client.StatsRequest{})
 		check(t, "stats", err, client.ErrUnsupported)
 		_, err = a.RemoveServer(ctx, "s4")

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -179,10 +180,10 @@ func testProxyAlways(t *testing.T) {
 			t.Errorf("server %s did not answer", server.Name)
 		}
 	}
-	if _, err := c.Admin().SuspendCluster(t.Context(), "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(t.Context(), "main"); err != nil {
 		t.Error(err)
 	}
-	if err := c.Admin().ResumeCluster(t.Context(), "main"); err != nil {
+	if err := admin.New(c).ResumeCluster(t.Context(), "main"); err != nil {
 		t.Error(err)
 	}
 	if len(b.dialed) != b.attempts(near) {

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // TestRedirectedToTheDead: other servers redirect the client to a server that does not
@@ -20,13 +21,13 @@ func TestRedirectedToTheDead(t *testing.T) {
 		defer closeAll(t, c)
 		w.kill("s3")
 		w.lead("s3")
-		_, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Service: "main-3"})
+		_, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{Service: "main-3"})
 		var e *client.Error
 		if !errors.As(err, &e) || e.Reason != "UNAVAILABLE" || !e.Retryable || !strings.Contains(err.Error(), "server s3 does not answer") || errors.Is(err, client.ErrNotLeader) {
 			t.Errorf("%v", err)
 		}
 		w.with(func() { w.leader = "" })
-		if _, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{}); !errors.Is(err, client.ErrNoLeader) {
+		if _, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{}); !errors.Is(err, client.ErrNoLeader) {
 			t.Errorf("without a leader: %v", err)
 		}
 	})
@@ -41,7 +42,7 @@ func TestInterruptedAfterRedirect(t *testing.T) {
 		w.onState = func(_ string, call any) error {
 			return call.(saveStream).Send(&perdurepb.SaveClusterResponse{Saved: &perdurepb.StateSaved{}})
 		}
-		if _, err := c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{}); err != nil {
+		if _, err := admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{}); err != nil {
 			t.Fatal(err)
 		}
 		w.lead("s3") // s1 is asked first
@@ -55,7 +56,7 @@ func TestInterruptedAfterRedirect(t *testing.T) {
 			<-stream.Context().Done()
 			return stream.Context().Err()
 		}
-		_, err := c.Admin().SaveCluster(ctx, "main", client.SaveRequest{})
+		_, err := admin.New(c).SaveCluster(ctx, "main", admin.SaveRequest{})
 		if !errors.Is(err, context.Canceled) || errors.As(err, new(*client.Error)) {
 			t.Errorf("%v", err)
 		}
@@ -85,8 +86,8 @@ func TestLoadFromTheDead(t *testing.T) {
 					}
 				}
 				lose(w)
-				_, err := c.Admin().LoadCluster(t.Context(), "main", client.LoadRequest{Open: func() (io.ReadCloser, error) {
-					return c.Admin().ReadState(t.Context(), "name-s2", "a.state")
+				_, err := admin.New(c).LoadCluster(t.Context(), "main", admin.LoadRequest{Open: func() (io.ReadCloser, error) {
+					return admin.New(c).ReadState(t.Context(), "name-s2", "a.state")
 				}})
 				if !errors.Is(err, client.ErrUnavailable) || !strings.Contains(err.Error(), "server name-s2 does not answer") || errors.Is(err, client.ErrOutcomeUnknown) {
 					t.Errorf("%v", err)

@@ -7,6 +7,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // Browse answers that there are no messages.
@@ -46,7 +47,7 @@ func TestRegion(t *testing.T) {
 		read := func() string {
 			t.Helper()
 			asked = nil
-			if _, err := c.Admin().GetRealm(t.Context(), 0); err != nil {
+			if _, err := admin.New(c).GetRealm(t.Context(), 0); err != nil {
 				t.Fatal(err)
 			}
 			answered := asked[len(asked)-1]

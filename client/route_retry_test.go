@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // retryable returns an error that a server marks as temporary.
@@ -108,7 +109,7 @@ func TestSaveThatAlwaysFailsHalfwayEnds(t *testing.T) {
 			w.lead("s3") // the others answer first
 			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 			defer cancel()
-			_, err := c.Admin().SaveCluster(ctx, "main", client.SaveRequest{Out: func() (io.Writer, error) { return io.Discard, nil }})
+			_, err := admin.New(c).SaveCluster(ctx, "main", admin.SaveRequest{Out: func() (io.Writer, error) { return io.Discard, nil }})
 			if ctx.Err() != nil || err == nil || !strings.Contains(err.Error(), strings.TrimPrefix(reason.String(), "REASON_")) {
 				t.Errorf("%v: %v", reason, err)
 			}

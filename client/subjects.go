@@ -6,6 +6,8 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -92,22 +94,22 @@ func (c *Client) endpointOf(ctx context.Context, subject string, turn int) (stri
 // because one that is cut off may have an old definition.
 func (c *Client) resolveSubjects(ctx context.Context, subjects []string, turn int) (*perdurepb.ResolveSubjectsResponse, error) {
 	r, request := c.router, &perdurepb.ResolveSubjectsRequest{Subjects: subjects}
-	for tries := retryFor(c.cfg.retry); ; {
-		servers := r.readers(r.known())
+	for tries := route.RetryFor(c.cfg.Retry); ; {
+		servers := r.Readers(r.Known())
 		servers = slices.Concat(servers[turn%len(servers):], servers[:turn%len(servers)])
-		answer, _, err := firstAnswer(ctx, servers, "subject", subjects[0], func(ctx context.Context, address string) (*perdurepb.ResolveSubjectsResponse, error) {
-			cc, err := r.conn(address)
+		answer, _, err := route.FirstAnswer(ctx, servers, "subject", subjects[0], func(ctx context.Context, address string) (*perdurepb.ResolveSubjectsResponse, error) {
+			cc, err := r.Conn(address)
 			if err != nil {
 				return nil, err
 			}
-			answer, err := perdurepb.NewMessagesClient(&path{cc, cc}).ResolveSubjects(ctx, request)
-			return answer, fromCall(ctx, address, err)
+			answer, err := perdurepb.NewMessagesClient(cc).ResolveSubjects(ctx, request)
+			return answer, clienterr.FromCall(ctx, address, err)
 		})
 		if err == nil {
 			return answer, nil
 		}
-		if !isRetryable(err) || !tries.wait(ctx) {
-			return nil, endOf(ctx, err)
+		if !clienterr.IsRetryable(err) || !tries.Wait(ctx) {
+			return nil, route.EndOf(ctx, err)
 		}
 	}
 }
@@ -115,7 +117,7 @@ func (c *Client) resolveSubjects(ctx context.Context, subjects []string, turn in
 // followSubjects calls do with the endpoint of each subject. If its error may come from an outdated endpoint,
 // followSubjects asks the servers again, and repeats the call.
 func (c *Client) followSubjects(ctx context.Context, subjects []string, do func(endpoints []string) error) error {
-	var tries *retries
+	var tries *route.Retries
 	var before []string
 	var refused error
 	for turn := 0; ; turn++ {
@@ -135,9 +137,9 @@ func (c *Client) followSubjects(ctx context.Context, subjects []string, do func(
 		}
 		c.subjects.forget()
 		if tries == nil {
-			tries = retryFor(c.cfg.retry)
-		} else if !tries.wait(ctx) {
-			return endOf(ctx, refused)
+			tries = route.RetryFor(c.cfg.Retry)
+		} else if !tries.Wait(ctx) {
+			return route.EndOf(ctx, refused)
 		}
 	}
 }
@@ -191,14 +193,14 @@ func (s *Subscription) applySubjects(ctx context.Context) (err error) {
 // joinSubjects returns a matcher that also demands one of the patterns.
 func joinSubjects(matcher string, patterns []string) (string, error) {
 	if len(patterns) == 0 {
-		return "", refusal(ErrInvalidArgument, nil, "the list of subjects is empty; give at least one")
+		return "", clienterr.Refusal(ErrInvalidArgument, nil, "the list of subjects is empty; give at least one")
 	}
 	joined, err := message.JoinSubjects(matcher, patterns...)
 	switch {
 	case errors.Is(err, message.ErrSubject):
-		return "", refusal(ErrInvalidArgument, err, "%v", err)
+		return "", clienterr.Refusal(ErrInvalidArgument, err, "%v", err)
 	case err != nil:
-		return "", refusal(ErrInvalidMatcher, err, "%v", err)
+		return "", clienterr.Refusal(ErrInvalidMatcher, err, "%v", err)
 	}
 	return joined, nil
 }
@@ -218,7 +220,7 @@ func withSubject(subject string, m *message.Message) (*message.Message, error) {
 
 func checkSubject(subject string) error {
 	if err := message.ValidSubject(subject); err != nil {
-		return refusal(ErrInvalidArgument, err, "%v", err)
+		return clienterr.Refusal(ErrInvalidArgument, err, "%v", err)
 	}
 	return nil
 }

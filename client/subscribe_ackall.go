@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"slices"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // AckAll acknowledges deliveries of this subscription, and waits once until the
@@ -18,9 +20,9 @@ func (s *Subscription) AckAll(ctx context.Context, deliveries []Delivery) error 
 	for i, d := range deliveries {
 		switch {
 		case d.c == nil:
-			return during(errNoDelivery, "delivery %d of %d, nothing was acknowledged", i+1, len(deliveries))
+			return clienterr.During(errNoDelivery, "delivery %d of %d, nothing was acknowledged", i+1, len(deliveries))
 		case d.c.sub != s:
-			return refusal(ErrInvalidArgument, nil, "delivery %d of %d belongs to another subscription; nothing was acknowledged", i+1, len(deliveries))
+			return clienterr.Refusal(ErrInvalidArgument, nil, "delivery %d of %d belongs to another subscription; nothing was acknowledged", i+1, len(deliveries))
 		}
 	}
 	out, err := s.settleAll(deliveries)
@@ -31,7 +33,7 @@ func (s *Subscription) AckAll(ctx context.Context, deliveries []Delivery) error 
 			return errors.Join(err, ErrOutcomeUnknown, waited(ctx, s.down.or(errUnanswered)))
 		}
 		if a.err != nil {
-			err = errors.Join(err, during(a.err, "acknowledge %d of %d messages", out.messages[a], len(deliveries)))
+			err = errors.Join(err, clienterr.During(a.err, "acknowledge %d of %d messages", out.messages[a], len(deliveries)))
 		}
 	}
 	return err
@@ -70,15 +72,15 @@ func (s *Subscription) settleAll(deliveries []Delivery) (out outcomes, err error
 	}
 	if replaced > 0 {
 		if err = errReplaced; sent {
-			err = unknown(err)
+			err = clienterr.Unknown(err)
 		}
-		err = during(err, "acknowledge %d of %d messages", replaced, len(deliveries))
+		err = clienterr.During(err, "acknowledge %d of %d messages", replaced, len(deliveries))
 	}
 	switch {
 	case len(fresh) == 0:
 		return out, err
 	case s.mu.endErr != nil && sent:
-		return out, unknown(s.mu.endErr)
+		return out, clienterr.Unknown(s.mu.endErr)
 	case s.mu.endErr != nil:
 		return out, s.mu.endErr
 	}

@@ -10,6 +10,8 @@ import (
 	"runtime/debug"
 	"sync"
 	"time"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Handler processes one message. Consume calls it from its worker goroutines.
@@ -131,10 +133,10 @@ func consume(ctx context.Context, from source, subs []*Subscription, handle Hand
 		o.applyConsume(&cfg)
 	}
 	if cfg.workers < 1 {
-		return refusal(ErrInvalidArgument, nil, "%d workers: there must be at least 1", cfg.workers)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "%d workers: there must be at least 1", cfg.workers)
 	}
 	if cfg.first < 0 || cfg.most < cfg.first || cfg.most > MaxNackDelay {
-		return refusal(ErrInvalidArgument, nil, "backoff from %v to %v: want 0 <= first <= most <= %v", cfg.first, cfg.most, MaxNackDelay)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "backoff from %v to %v: want 0 <= first <= most <= %v", cfg.first, cfg.most, MaxNackDelay)
 	}
 	c := &consumer{consumeConfig: cfg, ctx: ctx, from: from, subs: subs, handle: handle}
 	if s, alone := from.(*Subscription); alone {

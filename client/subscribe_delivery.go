@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -21,7 +22,7 @@ type Delivery struct {
 }
 
 // errNoDelivery is the error of the zero Delivery.
-var errNoDelivery = refusal(ErrInvalidArgument, nil, "this is the zero Delivery, not a received message")
+var errNoDelivery = clienterr.Refusal(ErrInvalidArgument, nil, "this is the zero Delivery, not a received message")
 
 // ID returns the message's id in its store.
 //
@@ -190,10 +191,10 @@ func (d Delivery) NackAfter(delay time.Duration) error {
 		return errNoDelivery
 	}
 	if delay > MaxNackDelay {
-		return refusal(ErrInvalidArgument, nil, "a delay of %v: at most %v", delay, MaxNackDelay)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a delay of %v: at most %v", delay, MaxNackDelay)
 	}
 	if d.event() != nil {
-		return refusal(ErrInvalidArgument, nil, "durable %s delivers each value once: it cannot be given back", d.Durable())
+		return clienterr.Refusal(ErrInvalidArgument, nil, "durable %s delivers each value once: it cannot be given back", d.Durable())
 	}
 	return d.c.sub.settle(d, &nack{delay: max(delay, 0)})
 }
@@ -230,7 +231,7 @@ func (d Delivery) Extend(by time.Duration) error {
 		return nil
 	}
 	if by <= 0 || by > MaxNackDelay {
-		return refusal(ErrInvalidArgument, nil, "an extension by %v: more than 0, and at most %v", by, MaxNackDelay)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "an extension by %v: more than 0, and at most %v", by, MaxNackDelay)
 	}
 	return d.c.sub.extend(d, by)
 }

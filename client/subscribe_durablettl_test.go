@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -25,7 +26,7 @@ func testDurableTTL(t *testing.T) {
 	servers := startServers(t, 1)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	a := servers.Connect(t).Admin()
+	a := admin.New(servers.Connect(t))
 	r, err := a.GetRealm(ctx, 0)
 	if err != nil {
 		t.Fatal(err)
@@ -56,7 +57,7 @@ func testDurableTTL(t *testing.T) {
 		_, err = a.Durable(ctx, "default", "d")
 	}
 	check(t, "the unused durable", err, client.ErrNoSuchDurable)
-	page, err := a.Events(ctx, client.EventsRequest{})
+	page, err := a.Events(ctx, admin.EventsRequest{})
 	if err != nil {
 		t.Fatal(err)
 	}

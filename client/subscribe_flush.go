@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"errors"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Flush sends the settlements made so far at once, and waits until they have taken effect. Admin.Durable then counts them, and
@@ -30,11 +32,11 @@ func (s *Subscription) Flush(ctx context.Context) error {
 		s.mu.flushers++
 		err := s.awaitSettled(ctx)
 		if s.mu.flushers--; err != nil {
-			return during(unknown(err), "flush of %q", s.endpoint)
+			return clienterr.During(clienterr.Unknown(err), "flush of %q", s.endpoint)
 		}
 	}
 	if s.mu.unflushed {
-		return during(unknown(s.mu.endErr), "flush of %q", s.endpoint)
+		return clienterr.During(clienterr.Unknown(s.mu.endErr), "flush of %q", s.endpoint)
 	}
 	return nil
 }
@@ -72,7 +74,7 @@ func (s *Subscription) Abandon(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil && !s.mu.left && s.mu.handed > 0 && errors.Is(s.mu.endErr, ErrClosed) {
-		err = during(unknown(errors.Join(ErrClosed, context.Cause(ctx))), "abandon %q", s.endpoint)
+		err = clienterr.During(clienterr.Unknown(errors.Join(ErrClosed, context.Cause(ctx))), "abandon %q", s.endpoint)
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -106,9 +107,9 @@ func testMessagesStayWithTheirProgram(t *testing.T) {
 			r.cluster.Restart(leader)
 		},
 		func() {
-			_, err := r.c.Admin().SuspendCluster(r.ctx, "main")
+			_, err := admin.New(r.c).SuspendCluster(r.ctx, "main")
 			r.check(err)
-			r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+			r.check(admin.New(r.c).ResumeCluster(r.ctx, "main"))
 		},
 		func() {
 			for _, s := range []string{"s1", "s2", "s3"} {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -383,12 +384,12 @@ func (g *ledger) fail(err error) {
 	for _, a := range g.syncs {
 		a.err = err
 		if a.sent {
-			a.err = unknown(err)
+			a.err = clienterr.Unknown(err)
 		}
 		close(a.done)
 	}
 	for _, a := range g.waiting {
-		a.err = unknown(err)
+		a.err = clienterr.Unknown(err)
 		close(a.done)
 	}
 	*g = ledger{token: g.token}

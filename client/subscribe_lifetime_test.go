@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -38,7 +39,7 @@ func TestExpiredMessagesStayInTheQueue(t *testing.T) {
 			t.Parallel()
 			testnet.Bubble(t, func(t *testing.T) {
 				servers := startServers(t, 1)
-				r, err := servers.Connect(t).Admin().GetRealm(t.Context(), 0)
+				r, err := admin.New(servers.Connect(t)).GetRealm(t.Context(), 0)
 				if err != nil {
 					t.Fatal(err)
 				}
@@ -71,7 +72,7 @@ func TestSuspensionLosesNoQueuedMessage(t *testing.T) {
 func testSuspensionLosesNoQueuedMessage(t *testing.T) {
 	s := newTimedStore(t, startServers(t, 1))
 	const ttl = 3 * time.Second
-	a := s.c.Admin()
+	a := admin.New(s.c)
 	d, err := a.Durable(s.ctx, "default", "timed")
 	s.ok(err)
 	s.queue(&message.Message{Body: []byte("brief"), TTL: ttl})

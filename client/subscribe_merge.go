@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Merged receives from several subscriptions, by priority. Each of them keeps its own prefetch, ack_timeout and
@@ -38,7 +40,7 @@ func Merge(subs ...*Subscription) *Merged {
 	m := &Merged{subs: slices.Clone(subs), arrived: newWakeUp()}
 	if len(subs) == 0 || slices.Contains(subs, nil) {
 		m.subs = slices.DeleteFunc(m.subs, func(s *Subscription) bool { return s == nil })
-		m.mu.err = refusal(ErrInvalidArgument, nil, "Merge needs one subscription or more, and none may be nil")
+		m.mu.err = clienterr.Refusal(ErrInvalidArgument, nil, "Merge needs one subscription or more, and none may be nil")
 	}
 	return m
 }
@@ -52,7 +54,7 @@ func (m *Merged) Shares(shares ...int) *Merged {
 	switch {
 	case m.mu.err != nil:
 	case len(shares) != len(m.subs) || slices.Min(shares) < 1:
-		m.mu.err = refusal(ErrInvalidArgument, nil, "the shares are %v; give %d, one for each subscription, of at least 1", shares, len(m.subs))
+		m.mu.err = clienterr.Refusal(ErrInvalidArgument, nil, "the shares are %v; give %d, one for each subscription, of at least 1", shares, len(m.subs))
 		m.arrived.nudge()
 	default:
 		m.mu.shares, m.mu.left = slices.Clone(shares), slices.Clone(shares)
@@ -205,7 +207,7 @@ func (m *Merged) ended() error {
 			continue
 		}
 		if err := s.Err(); !errors.Is(err, ErrClosed) {
-			m.mu.err = during(err, "durable %q of endpoint %q", s.Durable(), s.endpoint)
+			m.mu.err = clienterr.During(err, "durable %q of endpoint %q", s.Durable(), s.endpoint)
 			return m.mu.err
 		}
 		closed++

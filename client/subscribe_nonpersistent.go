@@ -1,9 +1,8 @@
 package client
 
 import (
-	"fmt"
-
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -64,7 +63,7 @@ func (s *Subscription) receivePassed(l *subscribeLink, frame *perdurepb.Subscrib
 	if len(frame.Batch) > 0 {
 		batch, err := message.ParseBatch(frame.Batch)
 		if err != nil || batch.Count() == 0 {
-			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: fmt.Sprintf("non-persistent messages from server %s: %v", l.address, err)}
+			return clienterr.Temporary(ErrCorrupt, err, "non-persistent messages from server %s: %v", l.Address, err)
 		}
 		n := batch.Count()
 		c = &chunk{

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/internal/rest"
 )
 
@@ -71,7 +72,7 @@ func (c *Client) NewPool(messages int) (*Pool, error) {
 
 func checkPoolLimit(messages int) error {
 	if messages < 0 {
-		return refusal(ErrInvalidArgument, nil, "a pool with a limit of %d messages: it cannot be negative", messages)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a pool with a limit of %d messages: it cannot be negative", messages)
 	}
 	return nil
 }
@@ -107,7 +108,7 @@ func (p *Pool) SetLimit(ctx context.Context, messages int) error {
 	case <-applied:
 		return nil
 	case <-ctx.Done():
-		return during(context.Cause(ctx), "set the limit of a pool")
+		return clienterr.During(context.Cause(ctx), "set the limit of a pool")
 	}
 }
 
@@ -146,7 +147,7 @@ func (p *Pool) join(s *Subscription) error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.mu.subs) >= MaxPoolSubscriptions {
-		return refusal(ErrInvalidArgument, nil, "the pool has %d subscriptions, which is its limit; close one, or use another pool", len(p.mu.subs))
+		return clienterr.Refusal(ErrInvalidArgument, nil, "the pool has %d subscriptions, which is its limit; close one, or use another pool", len(p.mu.subs))
 	}
 	p.mu.subs = append(p.mu.subs, s)
 	return nil
@@ -175,7 +176,7 @@ func (s *Subscription) checkPool(l *subscribeLink) error {
 	if p.mu.cluster == l.opened.ClusterId {
 		return nil
 	}
-	e := refusal(ErrInvalidArgument, nil, "store %s is in another cluster or storage class than the other subscriptions of the pool; "+
+	e := clienterr.Refusal(ErrInvalidArgument, nil, "store %s is in another cluster or storage class than the other subscriptions of the pool; "+
 		"use a pool for each", l.opened.Store)
 	if resumes {
 		p.mu.split = cmp.Or(p.mu.split, time.Now())
@@ -189,7 +190,7 @@ func (p *Pool) open(l *subscribeLink) uint64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.cluster != l.opened.ClusterId {
-		l.cancel(&Error{Reason: "UNAVAILABLE", Retryable: true, Message: "another subscription of the pool has just reached another cluster"})
+		l.Cancel(&Error{Reason: "UNAVAILABLE", Retryable: true, Message: "another subscription of the pool has just reached another cluster"})
 	}
 	p.mu.numbers++
 	p.mu.streams = append(p.mu.streams, poolStream{number: p.mu.numbers, wake: l.wake})

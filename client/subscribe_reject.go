@@ -1,13 +1,17 @@
 package client
 
-import "strings"
+import (
+	"strings"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
+)
 
 // maxReason is the longest reason that servers accept, in bytes.
 const maxReason = 1024
 
 // rejected is the outcome of AckSync after Reject.
 var rejected = func() *syncAck {
-	a := &syncAck{done: make(chan struct{}), err: refusal(ErrNotOwner, nil, "the message was rejected")}
+	a := &syncAck{done: make(chan struct{}), err: clienterr.Refusal(ErrNotOwner, nil, "the message was rejected")}
 	close(a.done)
 	return a
 }()
@@ -25,7 +29,7 @@ func (d Delivery) Reject(reason string) error {
 		return errNoDelivery
 	}
 	if d.event() != nil {
-		return refusal(ErrInvalidArgument, nil, "durable %s has no dead letters; delete the key through a map", d.Durable())
+		return clienterr.Refusal(ErrInvalidArgument, nil, "durable %s has no dead letters; delete the key through a map", d.Durable())
 	}
 	s, back := d.c.sub, &nack{reject: true, reason: boundedReason(reason)}
 	inbox, request, isRequest := parseReplyTo(s.unsettledReplyTo(d))

@@ -2,16 +2,17 @@ package client
 
 import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
 // errReplaced is the error of an acknowledgement whose delivery is from before the
 // state of the durable was replaced.
-var errReplaced = refusal(ErrEpochChanged, nil, "the durable was rewound, or the content of its store was replaced, since the message was delivered; messages that the durable still wants are delivered again")
+var errReplaced = clienterr.Refusal(ErrEpochChanged, nil, "the durable was rewound, or the content of its store was replaced, since the message was delivered; messages that the durable still wants are delivered again")
 
 // givenBack is the outcome of AckSync after Nack.
 var givenBack = func() *syncAck {
-	a := &syncAck{done: make(chan struct{}), err: refusal(ErrNotOwner, nil, "the message was given back with Nack, and will be delivered again")}
+	a := &syncAck{done: make(chan struct{}), err: clienterr.Refusal(ErrNotOwner, nil, "the message was given back with Nack, and will be delivered again")}
 	close(a.done)
 	return a
 }()
@@ -35,7 +36,7 @@ func (s *Subscription) settle(d Delivery, back *nack) error {
 		return s.mu.endErr
 	}
 	if back != nil && back.reject && !s.mu.opened.Rejects { // only from release 0.6
-		return refusal(ErrUnsupported, nil,
+		return clienterr.Refusal(ErrUnsupported, nil,
 			"message %v is not rejected: its leader has not heard from all servers of the cluster; start them, or give the message back with Nack", d.id)
 	}
 	stands := back != nil && d.stands()
@@ -85,7 +86,7 @@ func (s *Subscription) settleSync(d Delivery) (*syncAck, error) {
 	}
 	switch {
 	case err != nil && acked:
-		return nil, unknown(err)
+		return nil, clienterr.Unknown(err)
 	case err != nil:
 		return nil, err
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Standby makes a subscriber of a standard durable wait instead of taking over. Subscribe returns at
@@ -28,20 +29,20 @@ func (s *Subscription) checkTurn(ctx context.Context) error {
 	}
 	switch {
 	case c.weight > 0 && !c.standby:
-		return refusal(ErrInvalidArgument, nil, "Weight needs Standby; a member gets its weight when it joins its group")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "Weight needs Standby; a member gets its weight when it joins its group")
 	case !c.standby && !c.grouped:
 		return nil
 	case c.standby && c.grouped, c.kind != KindAny && c.kind != kind:
-		return refusal(ErrInvalidArgument, nil, "Standby is for standard durables, and InGroup for shared ones")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "Standby is for standard durables, and InGroup for shared ones")
 	case c.grouped && (c.group == nil || c.group.membership.request.Observer || c.group.membership.ctx.Err() != nil):
-		return refusal(ErrInvalidArgument, nil, "InGroup needs a member of a group: not an observer, and not one that has left")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "InGroup needs a member of a group: not an observer, and not one that has left")
 	}
 	if c.kind = kind; c.standby || c.group.membership.request.Endpoint == s.endpoint {
 		return nil
 	}
 	_, err := s.c.together(ctx, []string{s.endpoint, c.group.membership.request.Endpoint})
 	if errors.Is(err, ErrInvalidArgument) {
-		return refusal(ErrInvalidArgument, nil, "group %q lives in another cluster or storage class than endpoint %q; join it there", c.group.Name(), s.endpoint)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "group %q lives in another cluster or storage class than endpoint %q; join it there", c.group.Name(), s.endpoint)
 	}
 	return err
 }

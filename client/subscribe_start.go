@@ -4,6 +4,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -39,7 +40,7 @@ func FromNew() SubscribeOption {
 
 func (o StartOption) check() error {
 	if o.noID {
-		return refusal(ErrInvalidArgument, nil, "0 is not the id of a message; to begin with the first one that the store has, use FromEarliest")
+		return clienterr.Refusal(ErrInvalidArgument, nil, "0 is not the id of a message; to begin with the first one that the store has, use FromEarliest")
 	}
 	return nil
 }

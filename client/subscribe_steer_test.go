@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -365,7 +366,7 @@ func TestPoolGetsItsRoomBack(t *testing.T) {
 		b := r.open("b", client.InPool(pool))
 
 		// The program still has what a purge has removed.
-		_, err := r.c.Admin().PurgeDurable(r.ctx, "a", "a", held[2].ID())
+		_, err := admin.New(r.c).PurgeDurable(r.ctx, "a", "a", held[2].ID())
 		r.check(err)
 		r.gets(b, 0)
 
@@ -407,10 +408,10 @@ func TestPoolWhoseStoresMove(t *testing.T) {
 			for _, name := range stores {
 				definition = strings.Replace(definition, "      - {name: "+name+", ", "      - {name: "+name+", durability: memory, ", 1)
 			}
-			_, err := r.c.Admin().SuspendCluster(r.ctx, "main")
+			_, err := admin.New(r.c).SuspendCluster(r.ctx, "main")
 			r.check(err)
 			r.cluster.Apply(definition)
-			r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+			r.check(admin.New(r.c).ResumeCluster(r.ctx, "main"))
 		}
 		inMemory("a", "b")
 		pass(40 * time.Second)

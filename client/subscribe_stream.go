@@ -13,6 +13,8 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/internal/rest"
@@ -25,7 +27,7 @@ const staleTerm = 10 * time.Second
 
 // subscribeLink is a subscription's stream.
 type subscribeLink struct {
-	*link
+	*route.Link
 	stream  grpc.BidiStreamingClient[perdurepb.SubscribeRequest, perdurepb.SubscribeResponse]
 	opened  *perdurepb.SubscribeOpened
 	history uint64      // of the subscription, when the stream began
@@ -49,24 +51,24 @@ type subscribeLink struct {
 }
 
 // target returns the server that the subscription needs.
-func (s *Subscription) target() target {
-	return target{router: s.c.router, endpoint: s.endpoint, retry: s.cfg.retry}
+func (s *Subscription) target() route.Target {
+	return route.Target{Router: s.c.router, Endpoint: s.endpoint, Retry: s.cfg.retry}
 }
 
 // run serves the stream until the subscription ends, and then calls unfollow. It returns early while the
 // server rests, and the next frame starts it again.
-func (s *Subscription) run(stream *resumable[*subscribeLink], unfollow func() bool) {
-	err := stream.run()
+func (s *Subscription) run(stream *route.Resumable[*subscribeLink], unfollow func() bool) {
+	err := stream.Run()
 	for errors.Is(err, rest.ErrResting) {
-		if stream.current.idler.Sleep(func() { go s.run(stream, unfollow) }) {
+		if stream.Current.idler.Sleep(func() { go s.run(stream, unfollow) }) {
 			return
 		}
-		err = stream.run()
+		err = stream.Run()
 	}
 	defer close(s.done)
 	defer unfollow()
 	s.mu.Lock()
-	answered := stream.current.left && !s.mu.abandons
+	answered := stream.Current.left && !s.mu.abandons
 	s.mu.Unlock()
 	s.c.noteClosed(s.id, answered)
 	s.streamEnded(err)
@@ -79,7 +81,7 @@ func (s *Subscription) streamEnded(err error) {
 		err = ErrClosed
 	}
 	if !errors.Is(err, ErrClosed) {
-		s.c.cfg.log.Error("subscription ended", "endpoint", s.endpoint, "durable", s.Durable(), "err", err)
+		s.c.cfg.Log.Error("subscription ended", "endpoint", s.endpoint, "durable", s.Durable(), "err", err)
 	}
 	if errors.Is(err, ErrForceClosed) {
 		s.c.events.taken(s)
@@ -96,7 +98,7 @@ func (s *Subscription) serve(l *subscribeLink) error {
 	}
 	l.finish()
 	if s.deposed(err) {
-		err = reopening{notItsTurn(err)}
+		err = route.Reopen(notItsTurn(err))
 	}
 	if closed := s.detach(err); closed || s.ctx.Err() != nil {
 		return ErrClosed
@@ -108,7 +110,7 @@ func (s *Subscription) serve(l *subscribeLink) error {
 func (s *Subscription) open() *perdurepb.SubscribeOpen {
 	open := &perdurepb.SubscribeOpen{
 		Holder: s.holder(), Endpoint: s.endpoint, Durable: s.cfg.durable, Subscriber: s.cfg.subscriber,
-		Kind: s.cfg.kind.proto(), Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.name, Turn: s.turn(),
+		Kind: s.cfg.kind.proto(), Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.Name, Turn: s.turn(),
 		CreditMessages: uint64(s.cfg.prefetch), CreditBytes: uint64(s.cfg.prefetchBytes), MustExist: s.cfg.mustExist, NoLocal: s.cfg.noLocal, NonpersistentBytes: nonPersistentRoom, From: s.cfg.from,
 	}
 	open.Idle = s.steered()
@@ -120,15 +122,15 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 }
 
 // openLink opens a stream at one server.
-func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, error) {
+func (s *Subscription) openLink(ctx context.Context, to *route.Link) (*subscribeLink, error) {
 	open := s.open()
-	l := &subscribeLink{link: to, idle: open.Idle, wake: rest.NewAlarm(), prefetch: newPrefetch()}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+	l := &subscribeLink{Link: to, idle: open.Idle, wake: rest.NewAlarm(), prefetch: newPrefetch()}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		subscribe := messages.Subscribe
 		if open.Turn != nil {
 			subscribe = messages.SubscribeInTurn
 		}
-		if l.stream, err = subscribe(l.ctx); err != nil {
+		if l.stream, err = subscribe(l.Ctx); err != nil {
 			return err
 		}
 		_ = l.stream.Send(&perdurepb.SubscribeRequest{Open: open}) // Recv has the reason if it fails
@@ -138,7 +140,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 				return err
 			}
 			if response.Error != nil {
-				return errorOf(response.Error)
+				return clienterr.Of(response.Error)
 			}
 			l.opened = response.Opened
 		}
@@ -153,7 +155,7 @@ func (s *Subscription) openLink(ctx context.Context, to *link) (*subscribeLink, 
 	if err != nil {
 		return nil, err
 	}
-	l.watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
+	l.Watch(l.opened.HeartbeatMs, l.opened.TimeoutMs)
 	l.joinPulse()
 	s.attach(l)
 	return l, nil
@@ -168,7 +170,7 @@ func (s *Subscription) checkTerm(l *subscribeLink) error {
 	same := s.mu.opened != nil && s.mu.opened.Lineage == l.opened.Lineage
 	if same && l.opened.Term < s.mu.term && l.opened.DurableId == s.mu.durable && time.Since(s.mu.termSeen) < staleTerm {
 		return &Error{Reason: "NOT_LEADER", Retryable: true, Message: fmt.Sprintf("server %s leads in term %v, the last leader in %v",
-			l.address, usertext.Term(l.opened.Term), usertext.Term(s.mu.term))}
+			l.Address, usertext.Term(l.opened.Term), usertext.Term(s.mu.term))}
 	}
 	return nil
 }
@@ -176,7 +178,7 @@ func (s *Subscription) checkTerm(l *subscribeLink) error {
 // attach makes l the stream of the subscription. Acknowledgements that the last
 // stream did not confirm are sent first.
 func (s *Subscription) attach(l *subscribeLink) {
-	s.c.cfg.log.Info("subscription connected", "endpoint", s.endpoint, "durable", l.opened.Durable, "server", l.address, "relay", l.path.Load().relay())
+	s.c.cfg.Log.Info("subscription connected", "endpoint", s.endpoint, "durable", l.opened.Durable, "server", l.Address, "relay", l.Path.Load().Relay())
 	s.down.clear()
 	if before := s.opened(); before != nil && before.Store == l.opened.Store && (l.opened.Created || l.opened.Expired) {
 		s.reportExpiry(l.opened)
@@ -216,7 +218,7 @@ func (s *Subscription) attach(l *subscribeLink) {
 
 // reportExpiry tells the program that it continues with a new durable.
 func (s *Subscription) reportExpiry(o *perdurepb.SubscribeOpened) {
-	s.c.cfg.log.Warn("the durable had expired or was lost, and its messages are gone", "endpoint", s.endpoint, "durable", o.Durable)
+	s.c.cfg.Log.Warn("the durable had expired or was lost, and its messages are gone", "endpoint", s.endpoint, "durable", o.Durable)
 	s.c.events.add(Event{
 		Name: EventDataLoss, Reason: ReasonDurableGone, Endpoint: s.endpoint, Store: o.Store, Durable: o.Durable,
 		Message: fmt.Sprintf("durable %q of store %q had expired or was lost; the new one lacks the messages until now", o.Durable, o.Store),
@@ -228,7 +230,7 @@ func (s *Subscription) reportExpiry(o *perdurepb.SubscribeOpened) {
 // stream to send acknowledgements.
 func (s *Subscription) detach(err error) bool {
 	if s.ctx.Err() == nil {
-		s.c.cfg.log.Info("subscription's stream ended", "endpoint", s.endpoint, "err", err)
+		s.c.cfg.Log.Info("subscription's stream ended", "endpoint", s.endpoint, "err", err)
 		s.down.set(err)
 	}
 	s.mu.Lock()
@@ -281,8 +283,8 @@ func (s *Subscription) startSender(l *subscribeLink) {
 
 // finish ends the link, and waits for its sender.
 func (l *subscribeLink) finish() {
-	l.share.Load().Leave()
-	l.end()
+	l.Share.Load().Leave()
+	l.End()
 	if slept := l.wake.Interrupt(); !slept {
 		l.sender.Wait()
 	}
@@ -291,9 +293,9 @@ func (l *subscribeLink) finish() {
 // sendLoop sends settlements and credit when woken, sends heartbeats, and at the
 // end asks the server to close. It reports whether it has only returned to sleep.
 func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
-	tick := time.NewTicker(beat(l.opened.HeartbeatMs))
+	tick := time.NewTicker(route.Beat(l.opened.HeartbeatMs))
 	defer tick.Stop()
-	cork, share := lean.CorkOf(l.stream.Context()), l.share.Load()
+	cork, share := lean.CorkOf(l.stream.Context()), l.Share.Load()
 	sent := false // since the last tick
 	for {
 		silent := false
@@ -303,7 +305,7 @@ func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 			silent = true
 		case <-l.prefetch.timer.C:
 			s.renew(l)
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 			return false
 		}
 		frames, closing := s.flush(l, silent)
@@ -332,7 +334,7 @@ func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 			_ = l.stream.CloseSend() // receive finds out why it failed
 			return false
 		}
-		if share.Quiet() && l.ctx.Err() == nil && l.wake.Sleep() {
+		if share.Quiet() && l.Ctx.Err() == nil && l.wake.Sleep() {
 			return true
 		}
 	}
@@ -347,11 +349,11 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 		return nil, false
 	}
 	if tick && !l.owed.IsZero() {
-		l.late(l.owed)
+		l.Late(l.owed)
 	}
 	// The subscriber closes this stream, so it must hold nothing.
 	// Between the two streams, a standby would take the durable over.
-	if tick && !s.cfg.standby && s.drained() && !slices.ContainsFunc(s.mu.queue, (*chunk).holds) && l.mayMove(false) {
+	if tick && !s.cfg.standby && s.drained() && !slices.ContainsFunc(s.mu.queue, (*chunk).holds) && l.MayMove(false) {
 		l.moving.Store(true)
 	}
 	frames, messages, bytes := s.mu.ledger.flush(!s.mu.closing && (s.mu.steer.on || !s.mu.draining && !l.prefetch.stalled))
@@ -375,7 +377,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 
 // receive reads frames until the stream ends, and returns why it did. It returns rest.ErrResting after a shared heartbeat.
 func (s *Subscription) receive(l *subscribeLink) error {
-	received, share := new(perdurepb.DeliveryFrame), l.share.Load()
+	received, share := new(perdurepb.DeliveryFrame), l.Share.Load()
 	into, pooled := any(received), &recycle.Receiver{Frame: received}
 	if s.cfg.gateway.Recycle {
 		into = pooled
@@ -383,22 +385,22 @@ func (s *Subscription) receive(l *subscribeLink) error {
 	for frame := &received.SubscribeResponse; ; {
 		err := l.stream.RecvMsg(into)
 		if l.left = errors.Is(err, io.EOF); l.left && l.moving.Load() {
-			l.move()
+			l.Move()
 		} else if l.left {
-			return &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s ended the stream", l.address)}
+			return &Error{Reason: "UNAVAILABLE", Retryable: true, Message: fmt.Sprintf("server %s ended the stream", l.Address)}
 		}
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
 		share.Heard(frame.Rests)
 		if share.Covered() {
-			l.pause()
+			l.Pause()
 			return rest.ErrResting
 		}
-		l.heard()
+		l.Heard()
 		switch {
 		case frame.Error != nil:
-			err := errorOf(frame.Error)
+			err := clienterr.Of(frame.Error)
 			if !isLost(err) {
 				return err
 			}
@@ -429,7 +431,7 @@ func (s *Subscription) receive(l *subscribeLink) error {
 // meetLost records that the next messages are lost. The program first gets those that have arrived, and the stream
 // stays open until it has settled them.
 func (s *Subscription) meetLost(l *subscribeLink, err error) {
-	s.c.cfg.log.Error("subscription ends at lost messages", "endpoint", s.endpoint, "durable", l.opened.Durable, "err", err)
+	s.c.cfg.Log.Error("subscription ends at lost messages", "endpoint", s.endpoint, "durable", l.opened.Durable, "err", err)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if l.lost = err; len(s.mu.queue) == 0 {
@@ -442,12 +444,12 @@ func (s *Subscription) meetLost(l *subscribeLink, err error) {
 func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 	var err error
 	if f.Error != nil {
-		refused := errorOf(f.Error)
+		refused := clienterr.Of(f.Error)
 		if refused.Retryable {
 			return refused
 		}
 		err = refused
-		s.c.cfg.log.Debug("settlement refused", "endpoint", s.endpoint, "err", err)
+		s.c.cfg.Log.Debug("settlement refused", "endpoint", s.endpoint, "err", err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -477,10 +479,7 @@ func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeResponse, memory []byte) error {
 	c, err := newChunk(s, l, frame)
 	if err != nil {
-		return &Error{
-			Reason: "CORRUPT", Retryable: true, wrapped: err,
-			Message: fmt.Sprintf("delivery from server %s: %v", l.address, err),
-		}
+		return clienterr.Temporary(ErrCorrupt, err, "delivery from server %s: %v", l.Address, err)
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // A handler can lose its message in many ways, and the server does not tell of an ack_timeout. So one rule covers all ways:
@@ -85,7 +87,7 @@ func (s *Subscription) logFailure(d Delivery, delay time.Duration, err error) {
 	if panicked, ok := errors.AsType[*PanicError](err); ok {
 		attrs = append(attrs, "stack", string(panicked.Stack))
 	}
-	s.c.cfg.log.Warn("handler failed", attrs...)
+	s.c.cfg.Log.Warn("handler failed", attrs...)
 }
 
 // call runs the handler under the timer, and measures it.
@@ -157,9 +159,9 @@ func (w *worker) check() {
 	}
 	s := d.c.sub
 	if cancel != nil {
-		cancel(refusal(ErrNotOwner, nil, "the handler has lost message %v: %s", d.id, why))
+		cancel(clienterr.Refusal(ErrNotOwner, nil, "the handler has lost message %v: %s", d.id, why))
 	}
-	s.c.cfg.log.Warn("a running handler has lost its message", "endpoint", s.endpoint, "id", d.id.String(), "why", why)
+	s.c.cfg.Log.Warn("a running handler has lost its message", "endpoint", s.endpoint, "id", d.id.String(), "why", why)
 }
 
 // loss returns why the running handler no longer has its message, or "". The caller holds the lock, but not during a question.
@@ -180,12 +182,12 @@ func (w *worker) loss() string {
 		return ""
 	}
 	w.mu.Unlock()
-	route, err := s.c.askLeader(s.endpoint, d.c.link.address)
+	route, err := s.c.askLeader(s.endpoint, d.c.link.Address)
 	w.mu.Lock()
 	if w.mu.running != d {
 		return ""
 	}
-	stands := isRetryable(err) || route.GetState().GetSuspended()
+	stands := clienterr.IsRetryable(err) || route.GetState().GetSuspended()
 	if stands || w.mu.stood {
 		w.mu.stood, w.mu.respite = stands, time.Now().Add(d.c.timeout)
 		return ""

@@ -9,6 +9,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
@@ -131,13 +132,13 @@ func TestSuspendCall(t *testing.T) {
 				return &perdurepb.ResumeClusterResponse{}, nil
 			}
 		}
-		if r, err := c.Admin().SuspendCluster(t.Context(), "main"); err != nil || r.Recalled != 7 || len(asked) != 2 {
+		if r, err := admin.New(c).SuspendCluster(t.Context(), "main"); err != nil || r.Recalled != 7 || len(asked) != 2 {
 			t.Errorf("suspended: %+v, %v, asked %v", r, err, asked)
 		}
-		if err := c.Admin().ResumeCluster(t.Context(), "main"); err != nil || len(asked) != 3 {
+		if err := admin.New(c).ResumeCluster(t.Context(), "main"); err != nil || len(asked) != 3 {
 			t.Errorf("resumed: %v, asked %v", err, asked)
 		}
-		if _, err := c.Admin().SuspendCluster(t.Context(), "other"); !errors.Is(err, client.ErrNoSuchCluster) || !errors.Is(err, client.ErrNotFound) {
+		if _, err := admin.New(c).SuspendCluster(t.Context(), "other"); !errors.Is(err, client.ErrNoSuchCluster) || !errors.Is(err, client.ErrNotFound) {
 			t.Errorf("a cluster that is not there: %v", err)
 		}
 	})

@@ -9,12 +9,13 @@ import (
 	"time"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
 // ErrTableGap means that a table needs messages which the store no longer has, and that neither its
 // log nor a peer could replace them.
-var ErrTableGap = newSentinel("TABLE_GAP", "the table would lack messages")
+var ErrTableGap = clienterr.Sentinel("TABLE_GAP", "the table would lack messages")
 
 // tableStale is how long a table answers without contact to its store. It is longer than a change
 // of leader takes, also if the old leader is silent.
@@ -130,7 +131,7 @@ type TableStatus struct {
 func (c *Client) Table(ctx context.Context, endpoint string, opts ...TableOption) (*Table, error) {
 	t := &Table{c: c, endpoint: endpoint, done: make(chan struct{})}
 	t.mu.changed = make(chan struct{})
-	f := &tableFeed{t: t, logger: c.cfg.log.With("endpoint", endpoint)}
+	f := &tableFeed{t: t, logger: c.cfg.Log.With("endpoint", endpoint)}
 	for _, o := range opts {
 		o.applyTable(&f.cfg)
 	}
@@ -145,7 +146,7 @@ func (c *Client) Table(ctx context.Context, endpoint string, opts ...TableOption
 	}
 	go pprof.Do(life, pprof.Labels("table", endpoint), f.run)
 	if err := t.Wait(ctx, 0); err != nil {
-		return nil, errors.Join(during(err, "table of %q", endpoint), t.Close(ctx))
+		return nil, errors.Join(clienterr.During(err, "table of %q", endpoint), t.Close(ctx))
 	}
 	return t, nil
 }
@@ -227,7 +228,7 @@ func (t *Table) unusable() error {
 }
 
 func tableUnavailable(format string, args ...any) error {
-	err := refusal(ErrUnavailable, nil, format, args...)
+	err := clienterr.Refusal(ErrUnavailable, nil, format, args...)
 	err.Retryable = true
 	return err
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/internal/tablelog"
 )
 
@@ -52,7 +54,7 @@ func (f *tableFeed) run(ctx context.Context) {
 		leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), tableLeave)
 		defer cancel()
 		if err := f.sub.Unsubscribe(leaving); err != nil && !errors.Is(err, ErrNotFound) {
-			f.t.closeErr = during(err, "delete durable %s of a table", f.durable)
+			f.t.closeErr = clienterr.During(err, "delete durable %s of a table", f.durable)
 		}
 	}
 	if f.log != nil {
@@ -85,7 +87,7 @@ func (f *tableFeed) repeat(ctx context.Context) error {
 	if f.cfg.lastValues != "" {
 		session = f.followValues
 	}
-	var brief restarts
+	var brief route.Restarts
 	for {
 		began := time.Now()
 		err := session(ctx)
@@ -95,15 +97,15 @@ func (f *tableFeed) repeat(ctx context.Context) error {
 		case isStoreGap(err), errors.Is(err, ErrEpochChanged), errors.Is(err, ErrCompacted), f.cfg.lastValues != "" && errors.Is(err, ErrDurableDeleted):
 			f.distrust()
 		case errors.Is(err, ErrForceClosed):
-			return during(err, "another subscriber uses durable %s; a copy of a table's directory must not include the file \"durable\"", f.durable)
+			return clienterr.During(err, "another subscriber uses durable %s; a copy of a table's directory must not include the file \"durable\"", f.durable)
 		case f.rows == nil:
 			return err // the client has retried for as long as its options say
-		case mayResume(err), errors.Is(err, ErrTimeout), errors.Is(err, ErrDurableDeleted), errors.Is(err, ErrAlreadySubscribed):
+		case route.MayResume(err), errors.Is(err, ErrTimeout), errors.Is(err, ErrDurableDeleted), errors.Is(err, ErrAlreadySubscribed):
 		default:
 			return err
 		}
 		f.noteRecovery(err)
-		brief.pause(ctx, time.Since(began))
+		brief.Pause(ctx, time.Since(began))
 	}
 }
 
@@ -147,7 +149,7 @@ func (f *tableFeed) followMessages(ctx context.Context) error {
 // subscribe subscribes to the table's durable. The retry duration of the client limits only this call.
 // So the subscription outlasts a suspension of the cluster, and the table stays current meanwhile.
 func (f *tableFeed) subscribe(ctx context.Context) (*Subscription, error) {
-	retry := f.t.c.cfg.retry
+	retry := f.t.c.cfg.Retry
 	if retry > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, retry, ErrTimeout)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -82,7 +83,7 @@ func tableEvents(ctx context.Context, matcher string, run func(*message.Matcher,
 	return func(yield func(TableEvent, error) bool) {
 		m, err := message.ParseMatcher(matcher)
 		if err != nil {
-			yield(TableEvent{}, refusal(ErrInvalidMatcher, err, "%v", err))
+			yield(TableEvent{}, clienterr.Refusal(ErrInvalidMatcher, err, "%v", err))
 			return
 		}
 		var mark TableEvent

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -49,7 +50,7 @@ func mixesPuts(head *perdurepb.BrowseOpened) error {
 	if !head.GetIndependentMaps() || head.PutsFrom != 0 {
 		return nil
 	}
-	return refusal(ErrKindMismatch, nil, "store %s has independent maps, and a table of all its messages needs level 5 to skip their puts; "+
+	return clienterr.Refusal(ErrKindMismatch, nil, "store %s has independent maps, and a table of all its messages needs level 5 to skip their puts; "+
 		"run perdure realm upgrade, or follow one durable with OfLastValues or --last-values", head.Store)
 }
 
@@ -90,7 +91,7 @@ func (r *tableReader) add(ctx context.Context, id message.ID, stamp int64, b mes
 	}
 	data, err := r.encoder.cut(b, i)
 	if err != nil {
-		return refusal(ErrCorrupt, err, "message %v: %v", id, err)
+		return clienterr.Refusal(ErrCorrupt, err, "message %v: %v", id, err)
 	}
 	row := &tablepb.Row{Key: string(key), Id: uint64(id), Stamp: stamp, Message: data}
 	r.pending = append(r.pending, row)
@@ -133,7 +134,7 @@ func (r *tableReader) catchUp(ctx context.Context) error {
 func pastFork(position message.ID, head *perdurepb.BrowseOpened) error {
 	for _, f := range head.Forks {
 		if last := message.ID(f.LastId); position > last && uint32(position.Epoch()) < f.Epoch {
-			return refusal(ErrEpochChanged, nil, "it includes messages up to %v, and store %q has lost those after %v", position, head.Store, last)
+			return clienterr.Refusal(ErrEpochChanged, nil, "it includes messages up to %v, and store %q has lost those after %v", position, head.Store, last)
 		}
 	}
 	return nil
@@ -156,7 +157,7 @@ func (r *tableReader) skipTo(id message.ID, head *perdurepb.BrowseOpened) error 
 	}
 	r.skipPuts(id, head)
 	if id < r.position {
-		return refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
+		return clienterr.Refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
 	}
 	if id > r.position { // also at the end of an epoch, unless a fork says where that ended
 		if err := r.miss(r.position+1, id); err != nil {

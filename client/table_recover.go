@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // tableStart is a source of rows with which a recovery can start.
@@ -52,7 +53,7 @@ func (f *tableFeed) recover(ctx context.Context, head *perdurepb.BrowseOpened) e
 	if f.cfg.acceptGaps {
 		return f.complete(ctx, bestStart, best, true)
 	}
-	return refusal(ErrTableGap, nil, "no source has all messages of store %q; tried %s; name a peer that has the table, or accept gaps",
+	return clienterr.Refusal(ErrTableGap, nil, "no source has all messages of store %q; tried %s; name a peer that has the table, or accept gaps",
 		head.Store, strings.Join(reasons, ", "))
 }
 

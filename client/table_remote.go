@@ -20,6 +20,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -205,7 +206,7 @@ func (r *RemoteTable) stream(ctx context.Context, address string, request *table
 	defer cancel(nil)
 	watchdog := time.AfterFunc(r.silence, func() { cancel(fmt.Errorf("it was silent for %v", r.silence)) })
 	defer watchdog.Stop()
-	stream, err := tablepb.NewTableClient(cc).Query(ctx, request, grpc.MaxCallRecvMsgSize(maxFrame))
+	stream, err := tablepb.NewTableClient(cc).Query(ctx, request, grpc.MaxCallRecvMsgSize(route.MaxFrame))
 	if err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}
@@ -262,7 +263,7 @@ type remoteQuery struct {
 
 // run moves the query from server to server. It gives up if none has served it for the time retry.
 func (q *remoteQuery) run(ctx context.Context, retry time.Duration) error {
-	var brief restarts
+	var brief route.Restarts
 	for lost := time.Now(); ; {
 		began := time.Now()
 		reasons := q.round(ctx)
@@ -274,7 +275,7 @@ func (q *remoteQuery) run(ctx context.Context, retry time.Duration) error {
 		case retry != RetryForever && time.Since(lost) >= retry:
 			return tableUnavailable("no table server answers; tried %s", strings.Join(reasons, ", "))
 		}
-		brief.pause(ctx, time.Since(began))
+		brief.Pause(ctx, time.Since(began))
 	}
 }
 

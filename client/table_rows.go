@@ -9,6 +9,7 @@ import (
 	"github.com/tidwall/btree"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -36,7 +37,7 @@ func (r TableRow) Stamp() time.Time {
 // not change it.
 func (r TableRow) Message() (message.Message, error) {
 	if len(r.row.GetMessage()) == 0 {
-		return message.Message{}, refusal(ErrInvalidArgument, nil, "the row is deleted or missing, so it has no message")
+		return message.Message{}, clienterr.Refusal(ErrInvalidArgument, nil, "the row is deleted or missing, so it has no message")
 	}
 	b, err := message.ParseBatch(r.row.Message)
 	if err != nil {

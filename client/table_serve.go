@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/peer"
 
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -82,7 +83,7 @@ type tableService struct {
 // accepts reports whether the client of a query may read the table.
 func (s *tableService) accepts(ctx context.Context) bool {
 	client, _ := peer.FromContext(ctx) // gRPC sets it for each call
-	if s.insecure || client.Addr.Network() == "unix" || onThisMachine(client.Addr.String()) {
+	if s.insecure || client.Addr.Network() == "unix" || route.OnThisMachine(client.Addr.String()) {
 		return true
 	}
 	secured, _ := client.AuthInfo.(credentials.TLSInfo)
@@ -118,7 +119,7 @@ func (s *tableService) Query(r *tablepb.QueryRequest, stream tablepb.Table_Query
 	beating.Go(func() {
 		pprof.SetGoroutineLabels(pprof.WithLabels(ctx, pprof.Labels("table", "heartbeats")))
 		for ctx.Err() == nil && send(&tablepb.Frame{}) == nil {
-			sleep(ctx, tableHeartbeat)
+			route.Sleep(ctx, tableHeartbeat)
 		}
 	})
 	return errors.New(tableReason(s.source.answer(ctx, r, m, send)))

@@ -5,6 +5,8 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	tablepb "github.com/perdure/perdure/api/table/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -12,28 +14,28 @@ import (
 // values, because a client cannot tell whether the durable was deleted and created again meanwhile.
 func (f *tableFeed) followValues(ctx context.Context) error {
 	f.durable = f.cfg.lastValues
-	stream := resumable[*keysLink]{
-		target: f.t.c.router.leaderOf(f.t.endpoint), life: ctx, serve: f.mirror, resuming: f.noteRecovery,
-		open: func(ctx context.Context, to *link) (*keysLink, error) {
+	stream := route.Resumable[*keysLink]{
+		Target: f.t.c.router.LeaderOf(f.t.endpoint), Life: ctx, Serve: f.mirror, Resuming: f.noteRecovery,
+		Open: func(ctx context.Context, to *route.Link) (*keysLink, error) {
 			return watchKeys(ctx, to, &perdurepb.WatchKeysRequest{Durable: f.durable})
 		},
 	}
-	return stream.read()
+	return stream.Read()
 }
 
 // mirror applies the values of one link, and returns why it has ended.
 func (f *tableFeed) mirror(l *keysLink) error {
 	o := l.opened
-	defer l.end()
+	defer l.End()
 	if f.cfg.key != "" && f.cfg.key != o.KeyField {
-		return refusal(ErrInvalidArgument, nil, "durable %q has the key field %q, not %q", f.durable, o.KeyField, f.cfg.key)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "durable %q has the key field %q, not %q", f.durable, o.KeyField, f.cfg.key)
 	}
 	rows := newTableRows(&tablepb.Begin{Store: o.Store, KeyField: o.KeyField, LastValues: f.durable, Lineage: o.Lineage})
 	var encoder rowEncoder
 	for {
 		r, err := l.next()
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
 		frame, err := encoder.values(r, o.KeyField)
 		if err != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -69,14 +70,14 @@ func (c *Caller) proto() *perdurepb.Caller {
 
 func (o TakeOptions) validate() error {
 	if o.Max < 0 || o.Max > MaxTake || o.MaxBytes < 0 || o.Wait < 0 {
-		return refusal(ErrInvalidArgument, nil, "a take of %d messages and %d bytes, with a wait of %v: none may be negative, and at most %d messages are allowed", o.Max, o.MaxBytes, o.Wait, MaxTake)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a take of %d messages and %d bytes, with a wait of %v: none may be negative, and at most %d messages are allowed", o.Max, o.MaxBytes, o.Wait, MaxTake)
 	}
 	return checkLease(o.Lease)
 }
 
 func checkLease(d time.Duration) error {
 	if d != 0 && (d < MinLease || d > MaxLease) {
-		return refusal(ErrInvalidArgument, nil, "a lease of %v: it must be %v to %v", d, MinLease, MaxLease)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a lease of %v: it must be %v to %v", d, MinLease, MaxLease)
 	}
 	return nil
 }
@@ -103,7 +104,7 @@ func (c *Client) SettleAndTake(ctx context.Context, endpoint, durable string, se
 		results, taken, err = c.settleAndTake(ctx, takeKey{endpoint, durable}, settlements, &o)
 	}
 	if err != nil {
-		err = during(err, "take from durable %q of %q", durable, endpoint)
+		err = clienterr.During(err, "take from durable %q of %q", durable, endpoint)
 	}
 	return results, taken, err
 }

@@ -6,6 +6,7 @@ import (
 	"math"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -37,7 +38,7 @@ const (
 
 var receiptEncoding = base64.RawURLEncoding.Strict()
 
-var errNoReceipt = refusal(ErrInvalidArgument, nil, "this is not a receipt; give the receipt of a taken message, unchanged")
+var errNoReceipt = clienterr.Refusal(ErrInvalidArgument, nil, "this is not a receipt; give the receipt of a taken message, unchanged")
 
 // valid reports whether r can belong to a taken message.
 func (r *LeaseReceipt) valid() bool {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // Settlement says what becomes of a taken message. Ack, Nack, Release, Extend and Reject make one, and
@@ -71,7 +72,7 @@ func (s *Settlement) rejectsRequest() bool {
 // If err is not nil, there are no results. After ErrOutcomeUnknown, repeat the call.
 func (c *Client) Settle(ctx context.Context, endpoint, durable string, settlements ...Settlement) (results []error, err error) {
 	if results, _, err = c.settleAndTake(ctx, takeKey{endpoint, durable}, settlements, nil); err != nil {
-		return nil, during(err, "settle messages of durable %q of %q", durable, endpoint)
+		return nil, clienterr.During(err, "settle messages of durable %q of %q", durable, endpoint)
 	}
 	return results, nil
 }
@@ -91,14 +92,14 @@ type settleCall struct {
 // newSettleCall checks settlements, and joins neighbours.
 func newSettleCall(key takeKey, settlements []Settlement) (*settleCall, error) {
 	if len(settlements) > MaxSettlements {
-		return nil, refusal(ErrInvalidArgument, nil, "%d settlements: at most %d are allowed in one call", len(settlements), MaxSettlements)
+		return nil, clienterr.Refusal(ErrInvalidArgument, nil, "%d settlements: at most %d are allowed in one call", len(settlements), MaxSettlements)
 	}
 	call := &settleCall{results: make([]error, len(settlements))}
 	var last *perdurepb.LeaseSettlement
 	for i := range settlements {
 		s := &settlements[i]
 		if s.time > MaxNackDelay && s.verb == perdurepb.LeaseSettlement_VERB_NACK {
-			return nil, refusal(ErrInvalidArgument, nil, "a delay of %v: at most %v", s.time, MaxNackDelay)
+			return nil, clienterr.Refusal(ErrInvalidArgument, nil, "a delay of %v: at most %v", s.time, MaxNackDelay)
 		}
 		if s.verb == perdurepb.LeaseSettlement_VERB_EXTEND {
 			if err := checkLease(s.time); err != nil {
@@ -111,7 +112,7 @@ func newSettleCall(key takeKey, settlements []Settlement) (*settleCall, error) {
 			call.results[i] = errNoReceipt
 			continue
 		case r.Durable != key.durable:
-			call.results[i] = refusal(ErrInvalidArgument, nil, "the receipt belongs to durable %q; settle it there", r.Durable)
+			call.results[i] = clienterr.Refusal(ErrInvalidArgument, nil, "the receipt belongs to durable %q; settle it there", r.Durable)
 			continue
 		case last != nil && last.Last+1 == id && last.Lease == r.lease && last.Lineage == r.lineage && last.Verb == s.verb && last.Ms == ms && last.Reason == s.reason:
 			last.Last = id
@@ -131,9 +132,9 @@ func newSettleCall(key takeKey, settlements []Settlement) (*settleCall, error) {
 }
 
 var (
-	errLeaseOver    = refusal(ErrNotOwner, nil, "the lease of the message has ended; a later delivery has it, or will have it")
-	errOtherStore   = refusal(ErrInvalidArgument, nil, "the receipt belongs to another store; settle it at the endpoint through which the message was taken")
-	errOtherLineage = refusal(ErrEpochChanged, nil, "the durable was rewound, created again or restored since the message was taken; it delivers its pending messages again")
+	errLeaseOver    = clienterr.Refusal(ErrNotOwner, nil, "the lease of the message has ended; a later delivery has it, or will have it")
+	errOtherStore   = clienterr.Refusal(ErrInvalidArgument, nil, "the receipt belongs to another store; settle it at the endpoint through which the message was taken")
+	errOtherLineage = clienterr.Refusal(ErrEpochChanged, nil, "the durable was rewound, created again or restored since the message was taken; it delivers its pending messages again")
 )
 
 // refuse takes the refusals of a SettleResult that belong to the call, and returns the rest.
@@ -150,10 +151,10 @@ func (call *settleCall) refuse(refusals []byte) []byte {
 			call.results[i] = errOtherStore
 		case perdurepb.Reason_REASON_EPOCH_CHANGED:
 			if call.results[i] = errOtherLineage; call.repeated {
-				call.results[i] = unknown(errOtherLineage)
+				call.results[i] = clienterr.Unknown(errOtherLineage)
 			}
 		default:
-			call.results[i] = errorOf(&perdurepb.Error{Reason: why})
+			call.results[i] = clienterr.Of(&perdurepb.Error{Reason: why})
 		}
 		refusals = refusals[1:]
 	}

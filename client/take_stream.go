@@ -14,6 +14,8 @@ import (
 	"google.golang.org/grpc"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/message"
 )
 
@@ -28,7 +30,7 @@ type takeKey struct{ endpoint, durable string }
 
 func (k takeKey) validate() error {
 	if err := cmp.Or(message.ValidName(k.endpoint), message.ValidName(k.durable)); err != nil {
-		return refusal(ErrInvalidName, err, "%v", err)
+		return clienterr.Refusal(ErrInvalidName, err, "%v", err)
 	}
 	return nil
 }
@@ -86,7 +88,7 @@ type takeFlight struct {
 
 // takeLink is one stream of a takeStream.
 type takeLink struct {
-	*link
+	*route.Link
 	stream grpc.BidiStreamingClient[perdurepb.TakeRequest, perdurepb.TakeResponse]
 	opened *perdurepb.TakeOpened
 }
@@ -121,7 +123,7 @@ func (s *takeStream) add(settle *settleCall, take *takeCall) (bool, error) {
 	}
 	if take != nil {
 		if len(s.mu.takes)+len(s.mu.open) >= MaxWaitingTakes {
-			e := refusal(ErrOverloaded, nil, "%d takes of this client wait already, which is its limit; try later", MaxWaitingTakes)
+			e := clienterr.Refusal(ErrOverloaded, nil, "%d takes of this client wait already, which is its limit; try later", MaxWaitingTakes)
 			e.Retryable = true
 			return false, e
 		}
@@ -168,7 +170,7 @@ func (s *takeStream) gaveUp(ctx context.Context) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.down != nil {
-		return endOf(ctx, s.mu.down)
+		return route.EndOf(ctx, s.mu.down)
 	}
 	return context.Cause(ctx)
 }
@@ -262,7 +264,7 @@ func (call *settleCall) fail(err error) {
 		return
 	}
 	if call.err, call.left = err, true; call.sent && !errors.Is(err, ErrNoSuchDurable) {
-		call.err = unknown(err)
+		call.err = clienterr.Unknown(err)
 	}
 	close(call.done)
 }
@@ -313,11 +315,11 @@ func (s *takeStream) run() {
 		s.mu.down = err
 		s.endIfIdle()
 	}
-	stream := resumable[*takeLink]{
-		target: s.c.router.leaderOf(s.endpoint), life: s.ctx, policy: resumeAlways, open: s.openLink, serve: s.serve,
-		resuming: down, failed: down,
+	stream := route.Resumable[*takeLink]{
+		Target: s.c.router.LeaderOf(s.endpoint), Life: s.ctx, Policy: route.ResumeAlways, Open: s.openLink, Serve: s.serve,
+		Resuming: down, Failed: down,
 	}
-	err := stream.read()
+	err := stream.Read()
 	s.mu.Lock()
 	s.mu.over = true
 	s.stop(err)
@@ -336,13 +338,13 @@ func (s *takeStream) run() {
 }
 
 // openLink opens a stream at one server.
-func (s *takeStream) openLink(ctx context.Context, to *link) (*takeLink, error) {
-	l := &takeLink{link: to}
-	err := l.handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
-		if l.stream, err = messages.Take(l.ctx); err != nil {
+func (s *takeStream) openLink(ctx context.Context, to *route.Link) (*takeLink, error) {
+	l := &takeLink{Link: to}
+	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
+		if l.stream, err = messages.Take(l.Ctx); err != nil {
 			return err
 		}
-		_ = l.stream.Send(&perdurepb.TakeRequest{Endpoint: s.endpoint, Durable: s.durable, Name: s.c.cfg.name, Process: s.c.process}) // Recv has the reason
+		_ = l.stream.Send(&perdurepb.TakeRequest{Endpoint: s.endpoint, Durable: s.durable, Name: s.c.cfg.Name, Process: s.c.process}) // Recv has the reason
 		first, err := l.stream.Recv()
 		l.opened = first.GetOpened()
 		return err
@@ -350,7 +352,7 @@ func (s *takeStream) openLink(ctx context.Context, to *link) (*takeLink, error) 
 	if err != nil {
 		return nil, err
 	}
-	l.watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
+	l.Watch(l.opened.GetHeartbeatMs(), l.opened.GetTimeoutMs())
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.mu.down = nil
@@ -360,7 +362,7 @@ func (s *takeStream) openLink(ctx context.Context, to *link) (*takeLink, error) 
 
 // serve returns why a link has ended. It queues everything again that has no answer.
 func (s *takeStream) serve(l *takeLink) error {
-	err := l.converse(func() { s.send(l) }, func() error { return s.receive(l) })
+	err := l.Converse(func() { s.send(l) }, func() error { return s.receive(l) })
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, take := range s.mu.open {
@@ -376,14 +378,14 @@ func (s *takeStream) serve(l *takeLink) error {
 	clear(s.mu.flights)
 	s.mu.settles, s.mu.hurry = append(again, s.mu.settles...), nil
 	if errors.Is(err, ErrDurableDeleted) || errors.Is(err, ErrNoSuchStore) || errors.Is(err, ErrNoSuchEndpoint) {
-		return reopening{err} // some calls may be later than that, and mean a new durable of the same name
+		return route.Reopen(err) // some calls may be later than that, and mean a new durable of the same name
 	}
 	return err
 }
 
 // send sends calls and heartbeats until the link ends.
 func (s *takeStream) send(l *takeLink) {
-	tick := time.NewTicker(beat(l.opened.GetHeartbeatMs()))
+	tick := time.NewTicker(route.Beat(l.opened.GetHeartbeatMs()))
 	defer tick.Stop()
 	for used := time.Now(); ; {
 		var frame *perdurepb.TakeRequest
@@ -393,7 +395,7 @@ func (s *takeStream) send(l *takeLink) {
 			frame = s.nextFrame(l)
 		case <-tick.C:
 			frame, used = new(perdurepb.TakeRequest), s.look(l, used)
-		case <-l.ctx.Done():
+		case <-l.Ctx.Done():
 			return
 		}
 		if frame != nil && l.stream.Send(frame) != nil {
@@ -418,8 +420,8 @@ func (s *takeStream) look(l *takeLink, used time.Time) time.Time {
 		s.endIfIdle()
 	}
 	s.mu.Unlock()
-	if l.late(oldest); l.mayMove(owed) {
-		l.move()
+	if l.Late(oldest); l.MayMove(owed) {
+		l.Move()
 	}
 	return used
 }
@@ -473,11 +475,11 @@ func (s *takeStream) receive(l *takeLink) error {
 	for {
 		frame, err := l.stream.Recv()
 		if err != nil {
-			return l.reason(err)
+			return l.Reason(err)
 		}
-		l.heard()
+		l.Heard()
 		if err := s.answer(frame); err != nil {
-			return &Error{Reason: "CORRUPT", Retryable: true, wrapped: err, Message: "server " + l.address + " has sent messages that do not decode: " + err.Error()}
+			return clienterr.Temporary(ErrCorrupt, err, "server %s has sent messages that do not decode: %v", l.Address, err)
 		}
 	}
 }
@@ -525,7 +527,7 @@ func (s *takeStream) answer(frame *perdurepb.TakeResponse) (err error) {
 		take.of.limit = time.Duration(o.GetAckTimeoutMs()) * time.Millisecond
 		switch take.of.time = time.Duration(o.GetLeaseMs()) * time.Millisecond; {
 		case o.GetError() != nil:
-			take.of, take.err = nil, errorOf(o.GetError())
+			take.of, take.err = nil, clienterr.Of(o.GetError())
 		case len(take.taken) == 0 && o.GetLeaseMs() != 0: // its messages have expired or were deleted, and others may follow
 			take.of, take.taken, s.mu.takes = nil, nil, append(s.mu.takes, take)
 			s.wake.nudge()

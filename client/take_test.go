@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -138,7 +139,7 @@ func testTakeAndSettle(t *testing.T) {
 		return slices.ContainsFunc(s.Clusters[0].Stores, func(s client.StoreStatus) bool { return s.DeadLetters == 2 })
 	})
 
-	_, err = r.c.Admin().SetReadOnly(r.ctx, "main", "orders", true)
+	_, err = admin.New(r.c).SetReadOnly(r.ctx, "main", "orders", true)
 	r.check(err)
 	r.settle("many", client.Ack(r.take("many", 9, 6)[0].Receipt()), nil)
 }
@@ -187,17 +188,17 @@ func TestReceiptsOfAnotherLineage(t *testing.T) {
 
 func testReceiptsOfAnotherLineage(t *testing.T) {
 	r := startTaking(t, 1)
-	admin := r.c.Admin()
+	operator := admin.New(r.c)
 	create := func() {
-		_, err := admin.EnsureDurable(r.ctx, "orders", "mine", client.Shared(), client.FromID(1))
+		_, err := operator.EnsureDurable(r.ctx, "orders", "mine", client.Shared(), client.FromID(1))
 		r.check(err)
 	}
 	r.publish(2)
 	create()
 	deleted, rewound := r.take("mine", 1, 1)[0].Receipt(), r.take("many", 1, 1)[0].Receipt()
-	r.check(admin.DeleteDurable(r.ctx, "orders", "mine"))
+	r.check(operator.DeleteDurable(r.ctx, "orders", "mine"))
 	create()
-	_, err := admin.RewindDurable(r.ctx, "orders", "many", client.FromID(1))
+	_, err := operator.RewindDurable(r.ctx, "orders", "many", client.FromID(1))
 	r.check(err)
 	for _, old := range []client.LeaseReceipt{deleted, rewound} {
 		r.settle(old.Durable, client.Ack(old), client.ErrEpochChanged)
@@ -207,13 +208,13 @@ func testReceiptsOfAnotherLineage(t *testing.T) {
 
 	saved := r.take("many", 1, 1)[0].Receipt()
 	var file bytes.Buffer
-	_, err = admin.SaveCluster(r.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }})
+	_, err = operator.SaveCluster(r.ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }})
 	r.check(err)
 	later := r.take("many", 1, 2)[0].Receipt()
-	_, err = admin.SuspendCluster(r.ctx, "main")
+	_, err = operator.SuspendCluster(r.ctx, "main")
 	r.check(err)
-	_, err = admin.LoadCluster(r.ctx, "main", client.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }})
-	r.check(errors.Join(err, admin.ResumeCluster(r.ctx, "main")))
+	_, err = operator.LoadCluster(r.ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }})
+	r.check(errors.Join(err, operator.ResumeCluster(r.ctx, "main")))
 	r.settle("many", client.Ack(later), client.ErrEpochChanged)
 	r.take("many", 9, 2)
 	r.settle("many", client.Release(saved), nil)
@@ -320,7 +321,7 @@ func TestLeaseMovesWithItsStore(t *testing.T) {
 
 func testLeaseMovesWithItsStore(t *testing.T) {
 	r := room{t, txContext(t), startServers(t, 1, perduretest.Realm(movingRealm("sync"))).Connect(t)}
-	admin := r.c.Admin()
+	admin := admin.New(r.c)
 	_, err := admin.EnsureDurable(r.ctx, "b", "work", client.Shared())
 	r.check(err)
 	published(r.ctx, t, r.c, "b", 2)

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -389,16 +390,16 @@ func TestHundredMapsStayApart(t *testing.T) {
 			servers.Restart(leader)
 		}
 		var file bytes.Buffer
-		check(t, "save", second(c.Admin().SaveCluster(ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) {
+		check(t, "save", second(admin.New(c).SaveCluster(ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) {
 			file.Reset()
 			return &file, nil
 		}})), nil)
 		write(3)
-		check(t, "suspend", second(c.Admin().SuspendCluster(ctx, "main")), nil)
-		check(t, "load", second(c.Admin().LoadCluster(ctx, "main", client.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
+		check(t, "suspend", second(admin.New(c).SuspendCluster(ctx, "main")), nil)
+		check(t, "load", second(admin.New(c).LoadCluster(ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
 			return io.NopCloser(bytes.NewReader(file.Bytes())), nil
 		}})), nil)
-		check(t, "resume", c.Admin().ResumeCluster(ctx, "main"), nil)
+		check(t, "resume", admin.New(c).ResumeCluster(ctx, "main"), nil)
 		verify(2)
 		write(3)
 		verify(3)
@@ -422,7 +423,7 @@ func TestConflictHasOneReaction(t *testing.T) {
 		commit(purged, 7, false)
 		check(t, "ack", done.AckSync(ctx), nil)
 		commit(done, 0, true)
-		check(t, "purge", second(c.Admin().PurgeDurable(ctx, "flights", "work", 0)), nil)
+		check(t, "purge", second(admin.New(c).PurgeDurable(ctx, "flights", "work", 0)), nil)
 		commit(purged, 0, true)
 		commit(purged, 7, true)
 	})
@@ -491,9 +492,9 @@ func TestSuspensionCancelsNoHandler(t *testing.T) {
 		publishJobs(t, c, 1)
 		s := subscribe(t, c)
 		check(t, "consume", s.Consume(t.Context(), func(ctx context.Context, _ client.Delivery) error {
-			check(t, "suspend", second(c.Admin().SuspendCluster(t.Context(), "main")), nil)
+			check(t, "suspend", second(admin.New(c).SuspendCluster(t.Context(), "main")), nil)
 			time.Sleep(14 * time.Second)
-			check(t, "resume", c.Admin().ResumeCluster(t.Context(), "main"), nil)
+			check(t, "resume", admin.New(c).ResumeCluster(t.Context(), "main"), nil)
 			time.Sleep(3 * time.Second)
 			check(t, "the handler's context", context.Cause(ctx), nil)
 			time.Sleep(10 * time.Second)

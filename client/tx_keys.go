@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -17,7 +18,7 @@ func (t *Tx) Put(m *Map, key string, value []byte, opts ...PutOption) *Tx {
 		return t
 	}
 	if slices.ContainsFunc(t.deleted[key], m.sharesKeys) {
-		return t.fail(refusal(ErrInvalidArgument, nil, "it deletes key %q of map %s and then sets it, but the cluster deletes last; omit the Delete", key, m.durable()))
+		return t.fail(clienterr.Refusal(ErrInvalidArgument, nil, "it deletes key %q of map %s and then sets it, but the cluster deletes last; omit the Delete", key, m.durable()))
 	}
 	return t.post(m.endpoint, m, m.message(key, value, opts))
 }
@@ -67,7 +68,7 @@ func (t *Tx) uses(m *Map, keys ...string) bool {
 		return false
 	}
 	if m == nil || m.c != t.c { // its names could mean another map in the realm of this client
-		t.fail(refusal(ErrInvalidArgument, nil, "the map is nil, or another client has opened it; open it with this client"))
+		t.fail(clienterr.Refusal(ErrInvalidArgument, nil, "the map is nil, or another client has opened it; open it with this client"))
 	} else if err := checkKeys(keys...); err != nil {
 		t.fail(err)
 	} else if !slices.Contains(t.maps, m) {

@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -182,7 +183,7 @@ func TestTransactionWithKeysNeedsPermission(t *testing.T) {
 func testTransactionWithKeysNeedsPermission(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
 	const password = "correct horse battery"
-	must[bool](t)(r.c.Admin().AddUser(r.ctx, "clerk", password))
+	must[bool](t)(admin.New(r.c).AddUser(r.ctx, "clerk", password))
 	c := r.Connect(t, client.WithCredentials(client.Password("clerk", password)))
 	must[*client.Plan](t)(c.Admin().ApplyRealm(r.ctx, []byte(txKeysRealm+`security:
   users:
@@ -207,22 +208,22 @@ func TestTransactionWithKeysAfterALoad(t *testing.T) {
 
 func testTransactionWithKeysAfterALoad(t *testing.T) {
 	r := startTxRig(t, 1, txKeysRealm)
-	admin, seats := r.c.Admin(), r.open(r.c, "seats")
+	operator, seats := admin.New(r.c), r.open(r.c, "seats")
 	r.commit(r.c.Tx().Put(seats, "a", []byte("saved")), nil)
 	var file bytes.Buffer
-	if _, err := admin.SaveCluster(r.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}); err != nil {
+	if _, err := operator.SaveCluster(r.ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}); err != nil {
 		t.Fatal(err)
 	}
 	rooms := r.open(r.c, "rooms")
 	r.commit(r.c.Tx().Put(rooms, "1", []byte("lost")), nil)
 	old := must[client.Entry](t)(seats.Get(r.ctx, "a")).Version()
 
-	must[*client.Suspension](t)(admin.SuspendCluster(r.ctx, "main"))
+	must[*admin.Suspension](t)(operator.SuspendCluster(r.ctx, "main"))
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }
-	if _, err := admin.LoadCluster(r.ctx, "main", client.LoadRequest{Open: open, Replace: true}); err != nil {
+	if _, err := operator.LoadCluster(r.ctx, "main", admin.LoadRequest{Open: open, Replace: true}); err != nil {
 		t.Fatal(err)
 	}
-	if err := admin.ResumeCluster(r.ctx, "main"); err != nil {
+	if err := operator.ResumeCluster(r.ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 
@@ -233,7 +234,7 @@ func testTransactionWithKeysAfterALoad(t *testing.T) {
 	r.has(seats, "a=saved c=")
 	r.has(rooms, "2=")
 
-	if err := admin.DeleteDurable(r.ctx, "rooms", "table"); err != nil {
+	if err := operator.DeleteDurable(r.ctx, "rooms", "table"); err != nil {
 		t.Fatal(err)
 	}
 	r.commit(r.c.Tx().Put(chairs, "d", nil).Put(rooms, "3", nil), client.ErrNoSuchDurable)
@@ -280,7 +281,7 @@ func testTransactionsWithKeysWhileTheLeaderMoves(t *testing.T) {
 	for range counted {
 		if n++; n == each || n == 2*each {
 			// A refused move does no harm: the next one may succeed.
-			if _, err := r.c.Admin().LeadCluster(r.ctx, "main", map[string]string{"s1": "m2", "s2": "m3", "s3": "m1"}[r.Leader()]); err != nil {
+			if _, err := admin.New(r.c).LeadCluster(r.ctx, "main", map[string]string{"s1": "m2", "s2": "m3", "s3": "m1"}[r.Leader()]); err != nil {
 				t.Log(err)
 			}
 		}

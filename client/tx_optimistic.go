@@ -4,6 +4,7 @@ import (
 	"math"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 )
 
 // ExpectVersionIn is for gateways; applications can ignore it.
@@ -21,7 +22,7 @@ func (t *Tx) ExpectVersionIn(endpoint, durable, key string, v Version) *Tx {
 		return t.fail(err)
 	}
 	if durable == "" { // the condition would concern the whole store
-		return t.fail(refusal(ErrInvalidName, nil, "the condition on key %q names no map", key))
+		return t.fail(clienterr.Refusal(ErrInvalidName, nil, "the condition on key %q names no map", key))
 	}
 	t.unopened = append(t.unopened, &perdurepb.Transaction_Condition{
 		Endpoint: endpoint, Durable: durable, Key: key, LastId: math.MaxUint64, Lineage: v.Lineage, Revision: uint64(v.Revision),

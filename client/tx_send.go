@@ -9,6 +9,8 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/client/internal/route"
 	"github.com/perdure/perdure/internal/recycle"
 	"github.com/perdure/perdure/message"
 )
@@ -54,10 +56,10 @@ func encodeTransaction(head *perdurepb.Transaction, batches [][]byte) ([]byte, e
 	}
 	encoded, err := proto.Marshal(head)
 	if err != nil {
-		return nil, refusal(ErrInvalidArgument, err, "the transaction cannot be encoded: %v", err)
+		return nil, clienterr.Refusal(ErrInvalidArgument, err, "the transaction cannot be encoded: %v", err)
 	}
 	if size += 4 + len(encoded); size > maxTransaction {
-		return nil, refusal(ErrBatchTooLarge, nil, "the transaction has %d bytes, at most %d are allowed; nothing was sent", size, maxTransaction)
+		return nil, clienterr.Refusal(ErrBatchTooLarge, nil, "the transaction has %d bytes, at most %d are allowed; nothing was sent", size, maxTransaction)
 	}
 	data := binary.LittleEndian.AppendUint32(recycle.Take(size), uint32(len(encoded)))
 	data = append(data, encoded...)
@@ -80,14 +82,14 @@ type transacting struct {
 	delays   []delays // in data
 	sent     *batch   // in the window of the publisher; nil if it must be sent
 	sends    int      // how many batches have had data
-	tries    retries
+	tries    route.Retries
 }
 
 // wait sends the transaction if it was not sent, and waits for the outcome. After
 // ErrOutcomeUnknown, a further call waits for the same outcome.
 func (t *transacting) wait(ctx context.Context) (transacted, error) {
-	if t.tries.since.IsZero() {
-		t.tries = *retryFor(t.c.cfg.retry)
+	if t.tries.Since.IsZero() {
+		t.tries = *route.RetryFor(t.c.cfg.Retry)
 	}
 	var from origin
 	for waits := false; ; waits = true {
@@ -119,7 +121,7 @@ func (t *transacting) wait(ctx context.Context) (transacted, error) {
 				return transacted{}, err
 			}
 		}
-		if !t.tries.wait(ctx) {
+		if !t.tries.Wait(ctx) {
 			return transacted{}, err
 		}
 		if why, ok := errors.AsType[*Error](err); ok {
@@ -137,7 +139,7 @@ func (t *transacting) send(ctx context.Context, from origin) error {
 		}
 	}
 	b := newBatch()
-	b.data, b.count, b.transaction, b.keyed, b.called = t.data, 1, true, t.keyed, t.tries.since
+	b.data, b.count, b.transaction, b.keyed, b.called = t.data, 1, true, t.keyed, t.tries.Since
 	if t.delays != nil {
 		b.data, b.delays = slices.Clone(t.data), t.delays
 		if from.cluster != 0 {
@@ -175,18 +177,18 @@ func (p *Publisher) lacksSession() bool {
 
 // errLostSession is the error of a transaction that waited in a publisher while its endpoint ceased to confirm.
 // The next try takes another stream.
-var errLostSession = refusal(ErrOverloaded, nil, "the publisher_mode of the store has changed; nothing was sent; try again")
+var errLostSession = clienterr.Refusal(ErrOverloaded, nil, "the publisher_mode of the store has changed; nothing was sent; try again")
 
 // transactionEnded settles the oldest transaction if o says that the store has decided: then it
 // has taken its sequence, and those behind it are not affected.
 func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
-	err := error(errorOf(o.Error))
+	err := error(clienterr.Of(o.Error))
 	switch o.Error.Reason {
 	case perdurepb.Reason_REASON_SESSION_UNKNOWN, perdurepb.Reason_REASON_EPOCH_CHANGED,
 		perdurepb.Reason_REASON_SEQUENCE_REUSED, perdurepb.Reason_REASON_OUTCOME_UNKNOWN:
 		return false
 	case perdurepb.Reason_REASON_RECEIPT_FORGOTTEN, perdurepb.Reason_REASON_KEY_FORGOTTEN:
-		err = unknown(err)
+		err = clienterr.Unknown(err)
 	default:
 		if o.Error.LastSequence < o.Sequence {
 			return false
@@ -200,6 +202,6 @@ func (p *Publisher) transactionEnded(o *perdurepb.PublishOutcome) bool {
 func (c *Client) txPublisher(ctx context.Context, endpoint string, wanted, failFast bool) (*Publisher, error) {
 	return c.shared(sharedKey{endpoint: endpoint, transactions: true, mustBeWanted: wanted, failFast: failFast}).get(ctx, func() (*Publisher, error) {
 		option := publisherOption(func(cfg *publisherConfig) { cfg.mustBeWanted, cfg.failFast = wanted, failFast })
-		return c.confirmedPublisher(ctx, endpoint, c.cfg.retry, option)
+		return c.confirmedPublisher(ctx, endpoint, c.cfg.Retry, option)
 	})
 }

@@ -34,7 +34,7 @@ func (s *Subscription) warn(told []string) {
 		if slices.Index(all, text) < i {
 			continue
 		}
-		s.c.cfg.log.Warn("the durable may miss messages", "endpoint", s.endpoint, "durable", s.cfg.durable, "why", text)
+		s.c.cfg.Log.Warn("the durable may miss messages", "endpoint", s.endpoint, "durable", s.cfg.durable, "why", text)
 		if s.cfg.onWarning != nil {
 			s.cfg.onWarning(text)
 		}

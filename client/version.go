@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/message"
 )
 
@@ -27,7 +28,7 @@ func ParseVersion(s string) (Version, error) {
 	id, badID := message.ParseID(revision)
 	n, badLineage := strconv.ParseUint(lineage, 16, 64)
 	if badID != nil || badLineage != nil || len(lineage) != 16 {
-		return Version{}, refusal(ErrInvalidArgument, nil, "%.60q is not a version, such as 17@5d41402abc4b2a76", s)
+		return Version{}, clienterr.Refusal(ErrInvalidArgument, nil, "%.60q is not a version, such as 17@5d41402abc4b2a76", s)
 	}
 	return Version{n, id}, nil
 }
@@ -43,7 +44,7 @@ func (v *Version) UnmarshalText(text []byte) (err error) {
 
 func (v Version) check() error {
 	if v.Lineage == 0 {
-		return refusal(ErrInvalidArgument, nil, "version %v has no lineage; take it from an entry or a delivery, and upgrade servers that give none", v)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "version %v has no lineage; take it from an entry or a delivery, and upgrade servers that give none", v)
 	}
 	return nil
 }

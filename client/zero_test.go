@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -67,7 +68,7 @@ func TestReasonOutlivesTheDeadline(t *testing.T) {
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := c.Admin().GetRealm(ctx, 0); !errors.Is(err, client.ErrRealmForming) || !errors.Is(err, context.DeadlineExceeded) {
+		if _, err := admin.New(c).GetRealm(ctx, 0); !errors.Is(err, client.ErrRealmForming) || !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("%v", err)
 		}
 		pass(time.Minute)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -17,7 +18,7 @@ import (
 // recorded. It returns when the change is complete and every running server is ready.
 func changeCore(f *harness.Fleet, t *testing.T, meanwhile func(), names ...string) {
 	t.Helper()
-	admin := f.Client(client.WithRetry(client.RetryForever)).Admin()
+	admin := admin.New(f.Client(client.WithRetry(client.RetryForever)))
 	before, err := admin.CoreServers(within(t, time.Minute))
 	if err != nil {
 		t.Fatal(err)
@@ -53,7 +54,7 @@ func realmLeader(f *harness.Fleet, t *testing.T) *harness.Node {
 	t.Helper()
 	var leader *harness.Node
 	harness.Await(t, time.Minute, "the realm to have a leader", func(ctx context.Context) error {
-		core, err := f.Client().Admin().CoreServers(ctx)
+		core, err := admin.New(f.Client()).CoreServers(ctx)
 		if err != nil {
 			return err
 		}

@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/integration/bitrot"
@@ -127,7 +128,7 @@ func TestDecayOnEveryServer(t *testing.T) {
 	noError(t, sub.Close(t.Context()))
 	t.Logf("the subscriber has %d messages of %d bytes after %v", messages, size, time.Since(began))
 	began = time.Now()
-	v, err := c.Admin().VerifyCluster(t.Context(), "main", nil)
+	v, err := admin.New(c).VerifyCluster(t.Context(), "main", nil)
 	if err != nil || !v.Whole {
 		t.Fatalf("%+v, %v", v, err)
 	}

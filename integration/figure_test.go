@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -96,7 +97,7 @@ func TestTwoServicesOnOneServer(t *testing.T) {
 	f := harness.New(t, 3)
 	f.StartAll()
 	definition := harness.Definition(harness.Cluster{Name: "main", Servers: []string{"s1", "s1", "s2"}})
-	plan, err := f.Client().Admin().PlanRealm(within(t, 10*time.Second), []byte(definition), "realm.yaml")
+	plan, err := admin.New(f.Client()).PlanRealm(within(t, 10*time.Second), []byte(definition), "realm.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}

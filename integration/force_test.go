@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -45,7 +46,7 @@ func TestForcedQuorum(t *testing.T) {
 	f.AwaitIdentical("main")
 	missing.Kill()
 	wipe(lost)
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	harness.Await(t, 30*time.Second, "the cluster to be formed again", func(ctx context.Context) error {
 		_, err := admin.ForceQuorum(ctx, "main", []string{"main-3"}, true)
 		return err

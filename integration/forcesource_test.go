@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -28,7 +29,7 @@ func TestForcedQuorumLosesItsSource(t *testing.T) {
 	if err := p.Wait(within(t, 30*time.Second)); err != nil {
 		t.Fatal(err)
 	}
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	if _, err := admin.SuspendCluster(within(t, 30*time.Second), "main"); err != nil {
 		t.Fatal(err)
 	}

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -144,7 +145,7 @@ func TestLoadOnFullDisk(t *testing.T) {
 	if err := p.Wait(within(t, 2*time.Minute)); err != nil {
 		t.Fatal(err)
 	}
-	ctx, admin := within(t, 2*time.Minute), f.Client().Admin()
+	ctx, admin := within(t, 2*time.Minute), admin.New(f.Client())
 	if _, err := admin.SuspendCluster(ctx, "main"); err != nil {
 		t.Fatal(err)
 	}

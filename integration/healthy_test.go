@@ -18,6 +18,7 @@ import (
 	rabbit "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -73,7 +74,7 @@ func TestStarvedServersStayHealthy(t *testing.T) {
 		})
 	}
 	clients.Wait()
-	page, err := f.Client().Admin().Events(ctx, client.EventsRequest{Since: began})
+	page, err := admin.New(f.Client()).Events(ctx, admin.EventsRequest{Since: began})
 	if err != nil {
 		t.Fatal(err)
 	}

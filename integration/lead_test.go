@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -18,7 +19,7 @@ func TestLeadUnderLoad(t *testing.T) {
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main", Durability: "sync"}))
 	h := harness.NewHistory(t)
 	load(f, h, "main")
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	for i := range 4 * *kills {
 		h.AwaitProgress(30 * time.Second)
 		services := f.Cluster("main").Services

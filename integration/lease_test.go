@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
@@ -37,7 +38,7 @@ func TestLeasesAndKeysSurvive(t *testing.T) {
 	}{
 		{"a move of the leader", func() {
 			next := f.Other(f.Leader("main"))
-			if _, err := f.Client().Admin().LeadCluster(within(t, time.Minute), "main", "main-"+next.Name[1:]); err != nil {
+			if _, err := admin.New(f.Client()).LeadCluster(within(t, time.Minute), "main", "main-"+next.Name[1:]); err != nil {
 				t.Fatal(err)
 			}
 		}},

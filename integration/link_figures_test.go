@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -271,7 +272,7 @@ func (m *mesh) steady() {
 
 // drain measures how fast a backlog of site 0 reaches the subscribers of both other sites.
 func (m *mesh) drain() {
-	admin := m.Client().Admin()
+	admin := admin.New(m.Client())
 	_, err := admin.PauseLink(m.b.Context(), "mesh")
 	m.check(err)
 	harness.Pause(time.Second) // all servers hear of it

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -28,8 +29,8 @@ func TestSecuredLinkLeavesAFrozenLeader(t *testing.T) {
 		n.TLS, n.Flags = k.config(), k.flags(n)
 	}
 	f.StartAll()
-	ctx, admin := within(t, 5*time.Minute), f.Client(client.WithTLS(k.config())).Admin()
-	if _, err := admin.AddUser(ctx, "admin", password); err != nil {
+	ctx, operator := within(t, 5*time.Minute), admin.New(f.Client(client.WithTLS(k.config())))
+	if _, err := operator.AddUser(ctx, "admin", password); err != nil {
 		t.Fatal(err)
 	}
 	definition := harness.Definition(harness.Cluster{Name: "shop", Servers: []string{"s1"}}, harness.Cluster{Name: "hq"}) + `
@@ -38,12 +39,12 @@ security:
   users:
     - {name: admin, allow: [{may: [publish, subscribe], endpoints: ['*']}, {may: [administer], clusters: ['*']}, {may: [write-realm]}]}
 `
-	if _, err := admin.ApplyRealm(ctx, []byte(definition), "realm.yaml"); err != nil {
+	if _, err := operator.ApplyRealm(ctx, []byte(definition), "realm.yaml"); err != nil {
 		t.Fatal(err)
 	}
 	c := f.Client(client.WithTLS(k.config()), client.WithCredentials(client.Password("admin", password)), client.WithRetry(client.RetryForever))
 	harness.Await(t, time.Minute, "s2 to lead the destination", func(ctx context.Context) error {
-		_, err := c.Admin().LeadCluster(ctx, "hq", "hq-2")
+		_, err := admin.New(c).LeadCluster(ctx, "hq", "hq-2")
 		return err
 	})
 	p, err := c.Publisher(ctx, "shop")

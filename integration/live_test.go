@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -52,7 +53,7 @@ func TestRealmChangesLive(t *testing.T) {
 		t.Fatal(err)
 	}
 	h.Forget("more")
-	plan, err = f.Client().Admin().PlanRealm(within(t, 10*time.Second), []byte(first), "realm.yaml")
+	plan, err = admin.New(f.Client()).PlanRealm(within(t, 10*time.Second), []byte(first), "realm.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,7 +105,7 @@ func TestRealmChangesLive(t *testing.T) {
 func TestConcurrentApply(t *testing.T) {
 	t.Parallel()
 	f := harness.Start(t, 3, harness.Definition(harness.Cluster{Name: "main"}))
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	present, err := admin.GetRealm(within(t, 10*time.Second), 0)
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -29,7 +30,7 @@ func eachCluster(t *testing.T, what string, do func(ctx context.Context, cluster
 }
 
 // move suspends east and west, applies a definition, calls meanwhile, and resumes both.
-func move(t *testing.T, admin *client.Admin, definition string, meanwhile func()) {
+func move(t *testing.T, admin *admin.Client, definition string, meanwhile func()) {
 	t.Helper()
 	harness.Await(t, time.Minute, "the move to begin", func(ctx context.Context) error {
 		eachCluster(t, "suspend", func(ctx context.Context, cluster string) error {
@@ -64,7 +65,7 @@ func TestMoveUnderLoad(t *testing.T) {
 
 	east.Stores, west.Stores = nil, east.Stores
 	began := time.Now()
-	move(t, f.Client().Admin(), harness.Definition(east, west), func() {
+	move(t, admin.New(f.Client()), harness.Definition(east, west), func() {
 		for _, step := range [][2]string{{"east", "store sealed for its move"}, {"west", "state is being loaded"}} {
 			harness.Await(t, 3*time.Minute, step[1], func(context.Context) error {
 				if !slices.ContainsFunc(f.Nodes, func(n *harness.Node) bool { return strings.Contains(n.LogText(), step[1]) }) {
@@ -142,7 +143,7 @@ links:
 		lock, err := c.Lock(ctx, "orders", key)
 		check(err)
 
-		move(t, c.Admin(), next, func() {
+		move(t, admin.New(c), next, func() {
 			_, err := c.Publish(ctx, "shop", &message.Message{Body: []byte("meanwhile")})
 			check(err)
 		})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -142,10 +143,10 @@ func TestUnreachableAdvertisedAddresses(t *testing.T) {
 			t.Errorf("server %s counts as down", s.Name)
 		}
 	}
-	if _, err := f.Client().Admin().SuspendCluster(within(t, 30*time.Second), "main"); err != nil {
+	if _, err := admin.New(f.Client()).SuspendCluster(within(t, 30*time.Second), "main"); err != nil {
 		t.Error(err)
 	}
-	if err := f.Client().Admin().ResumeCluster(within(t, 30*time.Second), "main"); err != nil {
+	if err := admin.New(f.Client()).ResumeCluster(within(t, 30*time.Second), "main"); err != nil {
 		t.Error(err)
 	}
 	h.AwaitProgress(30 * time.Second)

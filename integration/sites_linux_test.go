@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -92,7 +93,7 @@ type twoSites struct {
 	t          testing.TB
 	wan        *harness.Links
 	east, west site
-	admin      *client.Admin // reaches both sites
+	admin      *admin.Client // reaches both sites
 	orders     orders
 }
 
@@ -102,7 +103,7 @@ func openSites(t testing.TB, plan sitePlan) *twoSites {
 	r.east, r.west = site{"east", r.Nodes[:plan.servers]}, site{"west", r.Nodes[plan.servers:]}
 	r.StartAll()
 	r.Apply(r.definition())
-	r.admin = r.Client().Admin()
+	r.admin = admin.New(r.Client())
 	r.fill()
 	if r.AwaitIdentical("main"); plan.standby != "" {
 		r.settle(r.east)
@@ -202,7 +203,7 @@ func (r *twoSites) switchTo(s site) time.Duration {
 }
 
 // promote promotes the west, and returns what its cluster continues with.
-func (r *twoSites) promote() client.PromotedCluster {
+func (r *twoSites) promote() admin.PromotedCluster {
 	r.t.Helper()
 	p, err := r.at(r.west.servers[0]).PromoteSite(r.call(), "west", "tests", false)
 	r.check(err)
@@ -213,7 +214,7 @@ func (r *twoSites) promote() client.PromotedCluster {
 }
 
 // at returns an operator who reaches only one server.
-func (r *twoSites) at(n *harness.Node) *client.Admin {
+func (r *twoSites) at(n *harness.Node) *admin.Client {
 	r.t.Helper()
 	c, err := client.Connect(r.call(), n.Client, client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
 		if address != n.Client {
@@ -223,7 +224,7 @@ func (r *twoSites) at(n *harness.Node) *client.Admin {
 	}))
 	r.check(err)
 	r.t.Cleanup(func() { _ = c.Close(r.t.Context()) }) // it has nothing to flush
-	return c.Admin()
+	return admin.New(c)
 }
 
 // cut cuts the WAN.

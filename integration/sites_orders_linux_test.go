@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -316,7 +317,7 @@ func (r *twoSites) siteLost() (list []*client.LostMessage) {
 	r.t.Helper()
 	harness.Await(r.t, sitePatience, "site lost", func(ctx context.Context) error {
 		list = nil
-		report, err := r.admin.LostMessages(ctx, client.LostQuery{Cluster: "main", Store: "orders"}, func(l *client.LostMessage) error {
+		report, err := r.admin.LostMessages(ctx, admin.LostQuery{Cluster: "main", Store: "orders"}, func(l *client.LostMessage) error {
 			list = append(list, l)
 			return nil
 		})

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/flights"
 	"github.com/perdure/perdure/internal/testtier"
@@ -34,7 +35,7 @@ func TestFlightsSurviveAWipe(t *testing.T) {
 	publishFlights(t, f, lines[:half], 1)
 	settled := receiveFlights(t, f, half/2, harness.Worker, nil)
 	ctx := within(t, time.Minute)
-	if _, err := f.Client().Admin().SuspendCluster(ctx, "flights"); err != nil {
+	if _, err := admin.New(f.Client()).SuspendCluster(ctx, "flights"); err != nil {
 		t.Fatal(err)
 	}
 	file, _, err := f.SaveAnywhere(ctx, &perdurepb.SaveClusterRequest{Cluster: "flights"})
@@ -69,14 +70,14 @@ func TestFlightsSurviveAWipe(t *testing.T) {
 		t.Fatalf("after the wipe there are %+v", st)
 	}
 	ctx = within(t, time.Minute)
-	if _, err := f.Client().Admin().SuspendCluster(ctx, "flights"); err != nil {
+	if _, err := admin.New(f.Client()).SuspendCluster(ctx, "flights"); err != nil {
 		t.Fatal(err)
 	}
 	loaded, err := f.LoadAnywhere(ctx, &perdurepb.LoadOpen{Cluster: "flights"}, file)
 	if err != nil || loaded.StateHash != m.StateHash {
 		t.Fatalf("loaded %v, %v", loaded, err)
 	}
-	if err := f.Client().Admin().ResumeCluster(ctx, "flights"); err != nil {
+	if err := admin.New(f.Client()).ResumeCluster(ctx, "flights"); err != nil {
 		t.Fatal(err)
 	}
 	f.AwaitPending("flights", harness.Standard, uint64(half))

@@ -14,6 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -124,7 +125,7 @@ func restoreFlights(t *testing.T, f *harness.Fleet, definition string, file []by
 	if _, err := f.LoadAnywhere(ctx, &perdurepb.LoadOpen{Cluster: "flights"}, file); err != nil {
 		t.Fatal(err)
 	}
-	if err := f.Client().Admin().ResumeCluster(ctx, "flights"); err != nil {
+	if err := admin.New(f.Client()).ResumeCluster(ctx, "flights"); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -17,6 +17,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -47,7 +48,7 @@ func TestSavedStateGoesAnywhere(t *testing.T) {
 	eventful := makeEvents(t, f)
 	f.Apply(harness.Definition(clusters...)) // now, since the events would end clusters in memory
 	ctx := within(t, 5*time.Minute)
-	if _, err := f.Client().Admin().SuspendCluster(ctx, "main"); err != nil {
+	if _, err := admin.New(f.Client()).SuspendCluster(ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 	file := saveMembers(t, f, "main", 3, nil)
@@ -64,14 +65,14 @@ func TestSavedStateGoesAnywhere(t *testing.T) {
 			t.Errorf("%s: loaded %v", name, loaded)
 		}
 		// An empty cluster is suspended for the load; saving it needs that.
-		if _, err := f.Client().Admin().SuspendCluster(ctx, name); err != nil {
+		if _, err := admin.New(f.Client()).SuspendCluster(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 		got := described(t, saveMembers(t, f, name, len(c.Services), nil), name, name+"-more")
 		if !slices.Equal(got, want) {
 			t.Fatalf("%s has\n%s\nwant\n%s", name, strings.Join(got, "\n"), strings.Join(want, "\n"))
 		}
-		if err := f.Client().Admin().ResumeCluster(ctx, name); err != nil {
+		if err := admin.New(f.Client()).ResumeCluster(ctx, name); err != nil {
 			t.Fatal(err)
 		}
 		eventful.retry(t, f, name)

@@ -16,6 +16,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/flights"
 	"github.com/perdure/perdure/internal/testtier"
@@ -47,7 +48,7 @@ func TestLargeState(t *testing.T) {
 	watch.says(t, "publish", 0)
 
 	ctx := within(t, 20*time.Minute)
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	if _, err := admin.SuspendCluster(ctx, "main"); err != nil {
 		t.Fatal(err)
 	}

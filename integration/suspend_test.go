@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -27,7 +28,7 @@ func TestSuspendUnderLoad(t *testing.T) {
 	f := harness.Start(t, 3, definition)
 	h := harness.NewHistory(t)
 	load(f, h, "main")
-	admin := f.Client().Admin()
+	admin := admin.New(f.Client())
 	killedMeanwhile := func(what string, do func(context.Context) error) {
 		t.Helper()
 		leader := f.Leader("main")

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/perduretest"
 )
 
@@ -18,14 +19,14 @@ func TestShortDefinition(t *testing.T) {
 	publish(t, publisher(t, c, "orders"), "one pizza")
 	receive(t, s, "one pizza")
 
-	if _, err := c.Admin().ChangeCoreServers(limited(t), []string{"s2"}); err != nil {
+	if _, err := admin.New(c).ChangeCoreServers(limited(t), []string{"s2"}); err != nil {
 		t.Fatal(err)
 	}
 	plan, err := c.Admin().ApplyRealm(limited(t), []byte(definition), "realm")
 	if err != nil || plan.Revision != 1 {
 		t.Fatalf("applied again: %+v, %v", plan, err)
 	}
-	stored, err := c.Admin().GetRealm(limited(t), 0)
+	stored, err := admin.New(c).GetRealm(limited(t), 0)
 	if err != nil || !strings.Contains(string(stored.Document), "{name: main-3, server: s3}") {
 		t.Errorf("%+v, %v", stored, err)
 	}

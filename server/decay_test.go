@@ -18,6 +18,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/internal/testnet"
@@ -55,7 +56,7 @@ func newDecayingOf(t *testing.T, document string, messages int) *decaying {
 
 func (d *decaying) lead(i int) {
 	d.nodes[i].until("it leads", func() bool {
-		return second(d.client.Admin().LeadCluster(d.nodes[i].ctx(), "main", fmt.Sprint("main-", i+1))) == nil
+		return second(admin.New(d.client).LeadCluster(d.nodes[i].ctx(), "main", fmt.Sprint("main-", i+1))) == nil
 	})
 }
 
@@ -98,8 +99,8 @@ func (d *decaying) restart(servers ...int) {
 
 func (d *decaying) service(i int) *hosted.Service { return d.nodes[i].services.All()[0] }
 
-func (d *decaying) verify() *client.Verification {
-	return must(d.client.Admin().VerifyCluster(d.t.Context(), "main", nil))
+func (d *decaying) verify() *admin.Verification {
+	return must(admin.New(d.client).VerifyCluster(d.t.Context(), "main", nil))
 }
 
 func (d *decaying) status() client.ClusterStatus {
@@ -194,7 +195,7 @@ func TestVerifyRepairsAllReplicas(t *testing.T) {
 			}
 		}
 		v := d.verify()
-		if !v.Whole || len(v.Replicas) != 3 || slices.ContainsFunc(v.Replicas, func(r client.VerifiedReplica) bool { return r.Repaired != 10 || r.Entries < 40 }) {
+		if !v.Whole || len(v.Replicas) != 3 || slices.ContainsFunc(v.Replicas, func(r admin.VerifiedReplica) bool { return r.Repaired != 10 || r.Entries < 40 }) {
 			t.Fatalf("%+v", v)
 		}
 		d.restart(0, 1, 2)
@@ -206,7 +207,7 @@ func TestVerifyRepairsAllReplicas(t *testing.T) {
 		if v := d.verify(); v.Whole || v.Replicas[2].Unverified != "its server does not answer" || v.Replicas[0].Unverified != "" {
 			t.Errorf("without a server: %+v", v)
 		}
-		if _, err := d.client.Admin().VerifyCluster(t.Context(), "mian", nil); !errors.Is(err, client.ErrNoSuchCluster) {
+		if _, err := admin.New(d.client).VerifyCluster(t.Context(), "mian", nil); !errors.Is(err, client.ErrNoSuchCluster) {
 			t.Error(err)
 		}
 	})
@@ -277,7 +278,7 @@ func TestStatusReportsAnEntryWithoutAWholeCopy(t *testing.T) {
 		if _, err := d.service(0).Log.Command(index); !errors.Is(err, raftlog.ErrCorrupt) {
 			t.Error(err)
 		}
-		must(d.client.Admin().PurgeStore(t.Context(), "flights", 0))
+		must(admin.New(d.client).PurgeStore(t.Context(), "flights", 0))
 		d.awaitProblem("")
 		d.wantMetric(1, `perdure_cluster_damaged_entries{cluster="main"} 0`)
 		if v := d.verify(); !v.Whole {
@@ -372,7 +373,7 @@ func TestReadReplicasRepairAndLend(t *testing.T) {
 		d.spoil(0, 200, 3, 4)
 		d.spoil(1, 200, 3, 5)
 		d.spoil(2, 200, 4, 5)
-		if v := d.verify(); !v.Whole || slices.ContainsFunc(v.Replicas, func(r client.VerifiedReplica) bool { return r.Repaired == 0 }) {
+		if v := d.verify(); !v.Whole || slices.ContainsFunc(v.Replicas, func(r admin.VerifiedReplica) bool { return r.Repaired == 0 }) {
 			t.Errorf("%+v", v)
 		}
 		for _, n := range d.nodes {

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 )
@@ -157,7 +158,7 @@ func testTighterLimitCutsAHistoryOnlyIfAllowed(t *testing.T) {
 		"retention: {time: 1h, messages: 100, bytes: 1MiB}":      0,
 		"max_message_size: 1KiB":                                 5,
 	} {
-		if h := must(c.Admin().PlanRealm(ctx, with(keys), "")).Changes[0].Holds; h == nil || h.Messages != want || !h.UpTo {
+		if h := must(admin.New(c).PlanRealm(ctx, with(keys), "")).Changes[0].Holds; h == nil || h.Messages != want || !h.UpTo {
 			t.Errorf("%s: %+v, want up to %d", keys, h, want)
 		}
 		if want > 0 {

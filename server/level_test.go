@@ -12,6 +12,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/passwords"
@@ -254,7 +255,7 @@ func TestUpgradePassesAClusterThatIsDown(t *testing.T) {
 		nodes[1].stop()
 		c := must(n.connectTo(n.ClientAddr()))
 		defer c.Close(n.ctx())
-		done, err := c.Admin().RaiseLevels(n.ctx())
+		done, err := admin.New(c).RaiseLevels(n.ctx())
 		if len(done) != 2 || done[1].Cluster != "second" || err == nil || !strings.Contains(err.Error(), "cluster main") {
 			t.Errorf("raised %v: %v", done, err)
 		}
@@ -278,7 +279,7 @@ func TestRestoreIntoALowerLevelChangesNothing(t *testing.T) {
 		if !errors.Is(err, client.ErrInvalidArgument) || !strings.Contains(err.Error(), "perdure realm upgrade") || n.realm.View().Revision != 0 {
 			t.Fatalf("the realm has revision %d after %v", n.realm.View().Revision, err)
 		}
-		must(to.Admin().RaiseLevels(n.ctx()))
+		must(admin.New(to).RaiseLevels(n.ctx()))
 		must(must(backup.Read(dir)).Restore(n.ctx(), to))
 		n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "flights"}).receive(1)
 	})

@@ -23,6 +23,7 @@ import (
 	peerpb "github.com/perdure/perdure/api/peer/v1"
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -154,11 +155,11 @@ func (l *linked) pause(paused bool) {
 func (l *linked) suspended(f func(), clusters ...string) {
 	l.t.Helper()
 	for _, c := range clusters {
-		must(l.client.Admin().SuspendCluster(l.ctx(), c))
+		must(admin.New(l.client).SuspendCluster(l.ctx(), c))
 	}
 	f()
 	for _, c := range clusters {
-		l.until("cluster "+c+" is resumed", func() bool { return l.client.Admin().ResumeCluster(l.ctx(), c) == nil })
+		l.until("cluster "+c+" is resumed", func() bool { return admin.New(l.client).ResumeCluster(l.ctx(), c) == nil })
 	}
 }
 
@@ -166,11 +167,11 @@ func (l *linked) suspended(f func(), clusters ...string) {
 func (l *linked) backup(cluster string) (restore func()) {
 	l.t.Helper()
 	var file bytes.Buffer
-	must(l.client.Admin().SaveCluster(l.ctx(), cluster, client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}))
+	must(admin.New(l.client).SaveCluster(l.ctx(), cluster, admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &file, nil }}))
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file.Bytes())), nil }
 	return func() {
 		l.suspended(func() {
-			must(l.client.Admin().LoadCluster(l.ctx(), cluster, client.LoadRequest{Replace: true, Open: open}))
+			must(admin.New(l.client).LoadCluster(l.ctx(), cluster, admin.LoadRequest{Replace: true, Open: open}))
 		}, cluster)
 	}
 }
@@ -206,7 +207,7 @@ func testLink(t *testing.T) {
 		id = outlet.ID()
 		lineage = h.Machine.DurableLineage(l.finder.TargetOf(h.Known, h).Place(), shop, id)
 	}))
-	ctx, admin, name := l.ctx(), l.client.Admin(), statefile.OutletPrefix+"hq"
+	ctx, admin, name := l.ctx(), admin.New(l.client), statefile.OutletPrefix+"hq"
 	for what, err := range map[string]error{
 		"subscribe":   second(l.subscriber(&perdurepb.SubscribeOpen{Endpoint: "shop", Durable: name})),
 		"take":        second(l.client.Take(ctx, "shop", name, client.TakeOptions{})),
@@ -439,7 +440,7 @@ func testLinkBetweenServers(t *testing.T) {
 	for _, service := range []string{"far-1", "main-2", "far-2", "main-3", "far-3", "main-1"} {
 		l.publish(5)
 		cluster, _, _ := strings.Cut(service, "-")
-		l.until(service+" leads", func() bool { return second(l.client.Admin().LeadCluster(l.ctx(), cluster, service)) == nil })
+		l.until(service+" leads", func() bool { return second(admin.New(l.client).LeadCluster(l.ctx(), cluster, service)) == nil })
 		l.publish(5)
 	}
 	l.arrived()

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -73,7 +74,7 @@ func TestRemovingDeadLetterNeedsConsent(t *testing.T) {
 			t.Fatalf("%+v", d)
 		}
 		for next, want := range map[string]uint64{"max_deliveries: 1, discard_failed: true": 2, "discard_failed: true": 1, "prefetch: 256": 0} {
-			plan := must(c.Admin().PlanRealm(ctx, []byte(replace(t, document, rules, next)), ""))
+			plan := must(admin.New(c).PlanRealm(ctx, []byte(replace(t, document, rules, next)), ""))
 			at := slices.IndexFunc(plan.Changes, func(c client.Change) bool { return strings.HasSuffix(c.Path, "durables[work]") })
 			if holds := plan.Changes[at].Holds; holds == nil && want > 0 || holds != nil && holds.Pending != want {
 				t.Errorf("%s deletes %+v, want %d", next, holds, want)
@@ -91,14 +92,14 @@ func TestListedPrioritiesSortTheBacklog(t *testing.T) {
 		for i, priority := range []int64{0, 2, 1, 9, 0, 1} {
 			publishListed(ctx, c, "eu", fmt.Sprint(i), priority)
 		}
-		plan := must(c.Admin().PlanRealm(ctx, []byte(replace(t, document, "50", "4")), ""))
+		plan := must(admin.New(c).PlanRealm(ctx, []byte(replace(t, document, "50", "4")), ""))
 		if len(plan.Changes) != 2 || !strings.HasSuffix(plan.Changes[0].Path, "durables[work]") || plan.Changes[0].Holds.Pending != 2 {
 			t.Errorf("a lower limit of the template: %+v", plan.Changes)
 		}
 		if got := strings.Join(takeListed(ctx, c), ""); got != "132504" {
 			t.Errorf("the order is %s", got)
 		}
-		stored := string(must(c.Admin().GetRealm(ctx, 0)).Document)
+		stored := string(must(admin.New(c).GetRealm(ctx, 0)).Document)
 		if !strings.Contains(stored, "template: limited") || strings.Count(stored, "message_limit") != 1 {
 			t.Errorf("the realm has\n%s", stored)
 		}
@@ -122,7 +123,7 @@ func TestListedRulesMakeLetters(t *testing.T) {
 		s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared()))
 		held := []client.Delivery{must(s.Receive(ctx)), must(s.Receive(ctx))}
 		ended := []byte(replace(t, document, "dead_letter_expired: true, ", ""))
-		if holds := must(c.Admin().PlanRealm(ctx, ended, "")).Changes[0].Holds; holds.Any() {
+		if holds := must(admin.New(c).PlanRealm(ctx, ended, "")).Changes[0].Holds; holds.Any() {
 			t.Errorf("before the messages expire: %+v", holds)
 		}
 		time.Sleep(70 * time.Second)
@@ -232,7 +233,7 @@ func TestWayBackServesADurableThatHasChanged(t *testing.T) {
 		w.lose("west")
 		w.cut(nil)
 		lost, _ := w.lists(ofMain, "work:1[a] work:2[a] work:3[a]")
-		document := string(must(w.c.Admin().GetRealm(w.ctx(), 0)).Document)
+		document := string(must(admin.New(w.c).GetRealm(w.ctx(), 0)).Document)
 		must(w.c.Admin().ApplyRealm(w.ctx(), []byte(replace(t, document, "name: a,", "name: a, subjects: other, message_limit: 2, discard: refuse,")), ""))
 		impatient := must(w.connectTo(w.ClientAddr(), client.WithRetry(time.Second)))
 		_, err := impatient.Admin().RecoverMessages(w.ctx(), "work", lost)
@@ -257,7 +258,7 @@ func TestAdoptionCountsWhatItDeletes(t *testing.T) {
 			must(c.Publish(ctx, "jobs", new(message.Message)))
 		}
 		document = replace(t, document, "durables: [", "durables: [{name: other, type: shared, message_limit: 1, discard: oldest}, ")
-		change := must(c.Admin().PlanRealm(ctx, []byte(document), "")).Changes[0]
+		change := must(admin.New(c).PlanRealm(ctx, []byte(document), "")).Changes[0]
 		if !change.Destroys || change.Holds.Pending != 2 || !strings.Contains(change.Detail, "with what is pending; message_limit: none -> 1") {
 			t.Errorf("%+v", change)
 		}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
@@ -53,10 +54,10 @@ func (r *lostRig) force() (detail string) {
 	})
 	time.Sleep(time.Minute) // nothing may happen without the operator
 	detail = r.nodes[0].service("main-1").GetDetail()
-	if plan := must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, false)); plan.Source == "" {
+	if plan := must(admin.New(r.c).ForceQuorum(r.ctx, "main", nil, false)); plan.Source == "" {
 		r.t.Fatalf("the cluster would begin empty: %+v", plan)
 	}
-	must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, true))
+	must(admin.New(r.c).ForceQuorum(r.ctx, "main", nil, true))
 	return detail
 }
 
@@ -112,7 +113,7 @@ func TestForceQuorumSetsAsideWhatPebbleHasLost(t *testing.T) {
 		}
 		r.reopen(0)
 		time.Sleep(10 * time.Second)
-		must(r.c.Admin().ForceQuorum(r.ctx, "main", nil, true))
+		must(admin.New(r.c).ForceQuorum(r.ctx, "main", nil, true))
 		r.publish("mover", "new")
 		r.want("without a state", takeBehind(t, r.nodes[0]), "a", "b")
 	})
@@ -189,10 +190,10 @@ func TestCrashNeedsNoOldEntry(t *testing.T) {
 			testnet.Bubble(t, func(t *testing.T) {
 				r := newLostRig(t, 1)
 				r.publish("mover", doomed)
-				must(r.c.Admin().PurgeStore(r.ctx, "mover", 0))
+				must(admin.New(r.c).PurgeStore(r.ctx, "mover", 0))
 				r.publish("mover", "a")
 				if time.Sleep(3 * time.Second); verifies {
-					must(r.c.Admin().VerifyCluster(r.ctx, "main", nil))
+					must(admin.New(r.c).VerifyCluster(r.ctx, "main", nil))
 				} else {
 					time.Sleep(70 * time.Second)
 				}
@@ -213,7 +214,7 @@ func TestForceQuorumRepairsFencedLogs(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newLostRig(t, 3)
 		r.publish("mover", "a")
-		r.nodes[0].until("it leads", func() bool { return second(r.c.Admin().LeadCluster(r.ctx, "main", "main-1")) == nil })
+		r.nodes[0].until("it leads", func() bool { return second(admin.New(r.c).LeadCluster(r.ctx, "main", "main-1")) == nil })
 		r.publish("mover", doomed)
 		kill(t, r.nodes[2])
 		r.publish("mover", "b", "c")

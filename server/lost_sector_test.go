@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/internal/testnet"
 )
@@ -85,7 +86,7 @@ func TestDamagedTableNamesTheWayOut(t *testing.T) {
 					status, err := r.c.Admin().Status(r.ctx)
 					return err == nil && strings.Contains(fmt.Sprintf("%+v", *status), "cannot return: its disk has damage that no repair covers; stop the server")
 				})
-				if _, err := r.c.Admin().ForceQuorum(r.ctx, "main", nil, true); err == nil {
+				if _, err := admin.New(r.c).ForceQuorum(r.ctx, "main", nil, true); err == nil {
 					t.Fatal("the cluster is formed again on a damaged disk")
 				}
 				r.restartAll(func(server int, data string) {

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cluster"
@@ -174,7 +175,7 @@ func (r *lostRig) wantLost(err error, store, ids string) {
 
 func (r *lostRig) purge(store string, ids ...message.ID) {
 	r.t.Helper()
-	if purged := must(r.c.Admin().PurgeStoreMessages(r.ctx, store, client.Selection{IDs: ids})); purged.Messages != uint64(len(ids)) {
+	if purged := must(admin.New(r.c).PurgeStoreMessages(r.ctx, store, admin.Selection{IDs: ids})); purged.Messages != uint64(len(ids)) {
 		r.t.Errorf("%d of the messages %v were deleted", purged.Messages, ids)
 	}
 }
@@ -246,7 +247,7 @@ func (r *lostRig) event(kind string) (text string) {
 	r.t.Helper()
 	r.nodes[0].until("event "+kind, func() bool {
 		time.Sleep(time.Second)
-		for _, e := range must(r.c.Admin().Events(r.ctx, client.EventsRequest{Kinds: []string{kind}})).Events {
+		for _, e := range must(admin.New(r.c).Events(r.ctx, admin.EventsRequest{Kinds: []string{kind}})).Events {
 			text = e.Text
 		}
 		return text != ""
@@ -322,7 +323,7 @@ func TestSubscriptionEndsByItselfAtLostMessages(t *testing.T) {
 		if d := must(r.c.Admin().Durable(r.ctx, "jobs", "one")); d.Subscribers != 0 || d.Pending != 4 {
 			r.t.Errorf("the durable is %+v", d)
 		}
-		must(r.c.Admin().PurgeMessages(r.ctx, "jobs", "one", client.Selection{IDs: []message.ID{3, 4}}))
+		must(admin.New(r.c).PurgeMessages(r.ctx, "jobs", "one", admin.Selection{IDs: []message.ID{3, 4}}))
 		got, err := r.receive("jobs", client.Durable("one"))
 		r.check(err)
 		r.want("after the deletion from one durable", got, "e", "f")
@@ -480,12 +481,12 @@ func TestStoreMovesWithoutItsLostMessages(t *testing.T) {
 		r := newLostRig(t, 1)
 		r.fill("mover")
 		r.damage()
-		must(r.c.Admin().SuspendCluster(r.ctx, "main"))
+		must(admin.New(r.c).SuspendCluster(r.ctx, "main"))
 		must(r.c.Admin().ApplyRealm(r.ctx, []byte(replace(r.t, r.document, "{name: mover, durables", "{name: mover, durability: async, durables")), "test.yaml"))
 		if text := r.event("messages-lost"); !strings.Contains(text, "store mover continues without 2 messages from id 3 to 4") {
 			r.t.Errorf("the event says %q", text)
 		}
-		r.check(r.c.Admin().ResumeCluster(r.ctx, "main"))
+		r.check(admin.New(r.c).ResumeCluster(r.ctx, "main"))
 		r.want("after the move", must(r.receive("mover", client.Durable("d"))), "a", "b", "e", "f")
 	})
 }

@@ -15,6 +15,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -252,7 +253,7 @@ func TestTemporaryDurableReturnsWithItsChanges(t *testing.T) {
 
 func testTemporaryDurableReturnsWithItsChanges(t *testing.T) {
 	n := start(t, ownRealm)
-	c, admin, ctx := clientOf(t, n), clientOf(t, n).Admin(), t.Context()
+	c, admin, ctx := clientOf(t, n), admin.New(clientOf(t, n)), t.Context()
 	s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared(), client.Subjects("a"), client.WithRules(client.Rules{DurableTTL: time.Second})))
 	want := must(c.ChangeDurable(ctx, "jobs", "work", client.Subjects("a", "b"), client.WithRules(client.Rules{DurableTTL: 2 * time.Second})))
 	must(c.Publish(ctx, "jobs", about("a")))
@@ -273,7 +274,7 @@ func TestSubscriberComparesASuccessorOfItsDurable(t *testing.T) {
 
 func testSubscriberComparesASuccessorOfItsDurable(t *testing.T) {
 	n := start(t, ownRealm)
-	c, admin, ctx := clientOf(t, n), clientOf(t, n).Admin(), t.Context()
+	c, admin, ctx := clientOf(t, n), admin.New(clientOf(t, n)), t.Context()
 	s := must(c.Subscribe(ctx, "jobs", client.Durable("work"), client.Shared(), client.Subjects("a"), client.WithRules(client.Rules{DurableTTL: time.Second})))
 	id := must(admin.Durable(ctx, "jobs", "work")).Subscribed[0].Client
 	must(n.admin.DisconnectClient(ctx, &perdurepb.DisconnectClientRequest{Client: id, RefuseMs: 10000}))

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -218,6 +219,6 @@ func TestWayBackBringsExpiredMessagesLater(t *testing.T) {
 		time.Sleep(35 * time.Second)
 		lost := w.plans(ofMain, "expired durable d 1")
 		w.adds(lost)
-		w.lists(client.LostQuery{Cluster: "main", Expired: true}, "work:1[d]")
+		w.lists(admin.LostQuery{Cluster: "main", Expired: true}, "work:1[d]")
 	})
 }

@@ -9,17 +9,18 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
 
 // plans waits for the old site, compares what the plan leaves out, and returns the lost messages.
-func (w *wayBack) plans(q client.LostQuery, want string) (lost []*client.LostMessage) {
+func (w *wayBack) plans(q admin.LostQuery, want string) (lost []*client.LostMessage) {
 	w.node.t.Helper()
-	var report *client.LostReport
+	var report *admin.LostReport
 	w.until("the old site has set everything aside", func() bool {
 		lost = nil
-		report, _ = w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
+		report, _ = admin.New(w.c).LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
 			lost = append(lost, l)
 			return nil
 		})
@@ -81,7 +82,7 @@ func TestWayBackServesEachDurableByItself(t *testing.T) {
 		w.ack("work", "few", 2)
 		must(w.c.Admin().EnsureDurable(w.ctx(), "work", "late"))
 		w.refuses(w.plans(ofMain, ""), "durable strict 2", "durable strict of store work is full")
-		w.lists(client.LostQuery{Cluster: "main", Targets: &client.LostTargets{{Name: "strict"}}}, "")
+		w.lists(admin.LostQuery{Cluster: "main", Targets: &admin.LostTargets{{Name: "strict"}}}, "")
 
 		w.ack("work", "strict", 2)
 		w.adds(lost)
@@ -98,7 +99,7 @@ func TestWayBackKeepsDebtsThroughNextDisaster(t *testing.T) {
 	onWayBack(t, limitedWork, func(_ *testing.T, w *wayBack) {
 		w.part()
 		w.pub("work", "1")
-		first := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		first := admin.LostQuery{Cluster: "main", Promotion: w.lose("west")}
 		w.pub("work", "a", "b", "c")
 		w.cut(nil)
 		lost := w.plans(first, "")
@@ -166,7 +167,7 @@ func TestWayBackRevivesNothing(t *testing.T) {
 		time.Sleep(25 * time.Second)
 		w.has("work", "")
 		w.lists(ofMain, "")
-		w.adds(w.plans(client.LostQuery{Cluster: "main", Expired: true}, ""))
+		w.adds(w.plans(admin.LostQuery{Cluster: "main", Expired: true}, ""))
 		w.has("work", "15s 55s", client.OfDurable("all"))
 		w.has("work", "15s 55s 1m30s", client.OfDurable("brief"))
 		must(w.c.Admin().RedriveDeadLetters(w.ctx(), "failed", client.Letters{}, ""))
@@ -218,7 +219,7 @@ func TestWayBackPlanWarnsOfResends(t *testing.T) {
 		w.part()
 		time.Sleep(10 * time.Second)
 		w.use("w1")
-		if plan := must(w.c.Admin().PlanPromotion(w.ctx(), "west")); !strings.Contains(fmt.Sprint(plan.Warnings), "can push out newer ones") {
+		if plan := must(admin.New(w.c).PlanPromotion(w.ctx(), "west")); !strings.Contains(fmt.Sprint(plan.Warnings), "can push out newer ones") {
 			t.Errorf("the plan warns of %q", plan.Warnings)
 		}
 	})

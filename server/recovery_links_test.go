@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -46,7 +46,7 @@ func (w importing) steps(order string) {
 		case "recover":
 			w.recoversOf(ofMain)
 		default:
-			w.recoversOf(client.LostQuery{Cluster: "main", Store: step})
+			w.recoversOf(admin.LostQuery{Cluster: "main", Store: step})
 		}
 		time.Sleep(3 * time.Second)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 const roomyDurable = "endpoint: true, durables: [{name: d, type: standard, message_limit: 9, discard: oldest}]}"
@@ -28,7 +29,7 @@ func losesKept(t *testing.T, hub, links, next string, test func(*testing.T, *way
 		w.lose("west")
 		w.cut(nil)
 		time.Sleep(30 * time.Second)
-		lost := w.plans(client.LostQuery{Cluster: "main", Store: "work"}, "")
+		lost := w.plans(admin.LostQuery{Cluster: "main", Store: "work"}, "")
 		for _, l := range lost {
 			l.Links = []string{next}
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -25,7 +26,7 @@ func TestWayBackServesEachTargetOnceAfterTwoDisasters(t *testing.T) {
 				w := openWayBack(t, "{name: work, endpoint: true, retention: {time: 1h}, "+limitedWork+"}", "", "")
 				w.part()
 				w.pub("work", "1")
-				first := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+				first := admin.LostQuery{Cluster: "main", Promotion: w.lose("west")}
 				w.cut(nil)
 				original := w.plans(first, "")
 				time.Sleep(10 * time.Second)
@@ -45,7 +46,7 @@ func TestWayBackServesEachTargetOnceAfterTwoDisasters(t *testing.T) {
 				w.addsBodies(ofMain)
 				w.hasOneBody("all", client.OfDurable("all"))
 				w.hasOneBody("few", client.OfDurable("few"))
-				must(w.c.Admin().PurgeDurable(w.ctx(), "work", "few", 0)) // it may have a copy of its own
+				must(admin.New(w.c).PurgeDurable(w.ctx(), "work", "few", 0)) // it may have a copy of its own
 				w.hasOneBody("retention")
 				w.lists(first, "")
 			})
@@ -54,11 +55,11 @@ func TestWayBackServesEachTargetOnceAfterTwoDisasters(t *testing.T) {
 }
 
 // addsBodies recovers the lost messages that have a body.
-func (w *wayBack) addsBodies(q client.LostQuery) {
+func (w *wayBack) addsBodies(q admin.LostQuery) {
 	var lost []*client.LostMessage
 	w.until("the old site has set everything aside", func() bool {
 		lost = nil
-		report, err := w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
+		report, err := admin.New(w.c).LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
 			if len(l.Message.Body) > 0 {
 				lost = append(lost, l)
 			}
@@ -93,10 +94,10 @@ func TestWayBackBringsLaterWhatWasGivenUp(t *testing.T) {
 	})
 }
 
-func mainWithout(names ...string) client.LostQuery {
-	var targets client.LostTargets
+func mainWithout(names ...string) admin.LostQuery {
+	var targets admin.LostTargets
 	for _, name := range names {
-		targets = append(targets, client.LostTarget{Name: name})
+		targets = append(targets, admin.LostTarget{Name: name})
 	}
-	return client.LostQuery{Cluster: "main", Targets: &targets}
+	return admin.LostQuery{Cluster: "main", Targets: &targets}
 }

@@ -17,6 +17,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/importer"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -110,12 +111,12 @@ func (w *wayBack) has(endpoint, want string, opts ...client.BrowseOption) {
 }
 
 // lists waits until the old site has set its data aside, and compares its lost messages.
-func (w *wayBack) lists(q client.LostQuery, want string) (lost []*client.LostMessage, notes string) {
+func (w *wayBack) lists(q admin.LostQuery, want string) (lost []*client.LostMessage, notes string) {
 	w.node.t.Helper()
 	var got []string
 	w.until("the old site has set everything aside", func() bool {
 		lost, got = nil, nil
-		report, err := w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
+		report, err := admin.New(w.c).LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
 			text := fmt.Sprint(l.Store, ":", l.Message.Key, slices.Concat(l.Durables, l.Links))
 			lost, got = append(lost, l), append(got, map[bool]string{true: "-"}[l.Deleted]+text)
 			return nil
@@ -150,12 +151,12 @@ func (w *wayBack) recovers(lost []*client.LostMessage) (all client.Recovered) {
 // recoversAll does what cluster recover does.
 func (w *wayBack) recoversAll() { w.recoversOf(ofMain) }
 
-func (w *wayBack) recoversOf(q client.LostQuery) {
+func (w *wayBack) recoversOf(q admin.LostQuery) {
 	w.node.t.Helper()
 	var lost []*client.LostMessage
 	w.until("the old site has set everything aside", func() bool {
 		lost = nil
-		report, err := w.c.Admin().LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
+		report, err := admin.New(w.c).LostMessages(w.ctx(), q, func(l *client.LostMessage) error {
 			lost = append(lost, l)
 			return nil
 		})
@@ -164,7 +165,7 @@ func (w *wayBack) recoversOf(q client.LostQuery) {
 	w.recovers(lost)
 }
 
-var ofMain = client.LostQuery{Cluster: "main"}
+var ofMain = admin.LostQuery{Cluster: "main"}
 
 func TestWayBackKnowsDurablesRetentionAndMaps(t *testing.T) {
 	t.Parallel()
@@ -205,7 +206,7 @@ func testWayBackKnowsDurablesRetentionAndMaps(t *testing.T) {
 	w.has("log", "line")
 	w.has("seats", "new-changed new-revived new-late lost-added")
 
-	lost, _ = w.lists(client.LostQuery{Cluster: "main", Retained: true}, "work:done[]")
+	lost, _ = w.lists(admin.LostQuery{Cluster: "main", Retained: true}, "work:done[]")
 	w.recovers(lost)
 	w.has("work", "half open done")
 	w.has("work", "half open", client.OfDurable("b"))
@@ -280,7 +281,7 @@ func testWayBackKnowsEarlierDisasters(t *testing.T) {
 	w.lose("east")
 	w.cut(nil)
 
-	earlier := client.LostQuery{Cluster: "main", Promotion: first}
+	earlier := admin.LostQuery{Cluster: "main", Promotion: first}
 	lost, notes := w.lists(ofMain, "work:twice[d] work:second[d]")
 	if !strings.Contains(notes, fmt.Sprint("--promotion ", first)) {
 		t.Errorf("the notes are %q", notes)
@@ -300,14 +301,14 @@ func TestWayBackKeepsTheNewerLostValue(t *testing.T) {
 		for _, key := range []string{"both", "early"} {
 			must(must(w.c.Map(w.ctx(), "seats", "m")).Put(w.ctx(), key, []byte("old-"+key)))
 		}
-		earlier := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		earlier := admin.LostQuery{Cluster: "main", Promotion: w.lose("west")}
 		w.cut(nil)
 		w.lists(ofMain, "seats:both[m] seats:early[m]")
 		time.Sleep(10 * time.Second)
 		w.part()
 		must(must(w.c.Map(w.ctx(), "seats", "m")).Put(w.ctx(), "both", []byte("new-both")))
 		w.lose("east")
-		report := must(w.c.Admin().LostMessages(w.ctx(), earlier, func(l *client.LostMessage) error {
+		report := must(admin.New(w.c).LostMessages(w.ctx(), earlier, func(l *client.LostMessage) error {
 			return fmt.Errorf("key %s is offered while the newer losses are unknown", l.Message.Key)
 		}))
 		if len(report.Warnings) == 0 {
@@ -337,7 +338,7 @@ func TestWayBackNamesValuesThatItLeavesOut(t *testing.T) {
 		must(seats().Put(w.ctx(), "other", []byte("x")))
 		w.check(seats().Delete(w.ctx(), "other"))
 		var offered []string
-		report := must(w.c.Admin().LostMessages(w.ctx(), ofMain, func(l *client.LostMessage) error {
+		report := must(admin.New(w.c).LostMessages(w.ctx(), ofMain, func(l *client.LostMessage) error {
 			offered = append(offered, l.Message.Key)
 			return nil
 		}))
@@ -386,20 +387,20 @@ func testWayBackFindsMovedStores(t *testing.T) {
 	w.pub("b", "b1")
 	clusters := []string{"main", "other", "local"}
 	for _, c := range clusters {
-		must(w.c.Admin().SuspendCluster(w.ctx(), c))
+		must(admin.New(w.c).SuspendCluster(w.ctx(), c))
 	}
 	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(strings.NewReplacer(a+b, "", "{name: q}", a+"{name: q}", "{name: r}", b+"{name: r}").Replace(w.document)), ""))
 	for _, c := range clusters {
-		w.until("cluster "+c+" is resumed", func() bool { return w.c.Admin().ResumeCluster(w.ctx(), c) == nil })
+		w.until("cluster "+c+" is resumed", func() bool { return admin.New(w.c).ResumeCluster(w.ctx(), c) == nil })
 	}
 	w.pub("a", "a2")
 	w.pub("b", "b2")
 	w.lose("west")
 	w.cut(nil)
 
-	w.lists(client.LostQuery{Cluster: "other"}, "")
-	ofA, _ := w.lists(client.LostQuery{Cluster: "main", Store: "a"}, "a:a1[d] a:a2[d]")
-	ofB, _ := w.lists(client.LostQuery{Cluster: "main", Store: "b"}, "b:b1[d] b:b2[d]")
+	w.lists(admin.LostQuery{Cluster: "other"}, "")
+	ofA, _ := w.lists(admin.LostQuery{Cluster: "main", Store: "a"}, "a:a1[d] a:a2[d]")
+	ofB, _ := w.lists(admin.LostQuery{Cluster: "main", Store: "b"}, "b:b1[d] b:b2[d]")
 	w.recovers(append(ofA, ofB...))
 	w.lists(ofMain, "")
 	w.has("b", "b1 b2")
@@ -411,14 +412,14 @@ func testWayBackFindsMovedStores(t *testing.T) {
 // move suspends clusters, and applies a changed definition.
 func (w *wayBack) move(clusters string, replacements ...string) {
 	for c := range strings.FieldsSeq(clusters) {
-		must(w.c.Admin().SuspendCluster(w.ctx(), c))
+		must(admin.New(w.c).SuspendCluster(w.ctx(), c))
 	}
 	w.document = strings.NewReplacer(replacements...).Replace(w.document)
 	must(w.c.Admin().ApplyRealm(w.ctx(), []byte(w.document), ""))
 }
 
 func (w *wayBack) resume(cluster string) {
-	w.until(cluster+" is resumed", func() bool { return w.c.Admin().ResumeCluster(w.ctx(), cluster) == nil })
+	w.until(cluster+" is resumed", func() bool { return admin.New(w.c).ResumeCluster(w.ctx(), cluster) == nil })
 }
 
 func (w *wayBack) put(endpoint, value string, keys ...string) {
@@ -428,8 +429,8 @@ func (w *wayBack) put(endpoint, value string, keys ...string) {
 }
 
 // marks ends a recovery, and returns the status of a server.
-func (w *wayBack) marks(q client.LostQuery, server string) string {
-	w.check(w.c.Admin().MarkRecovered(w.ctx(), q))
+func (w *wayBack) marks(q admin.LostQuery, server string) string {
+	w.check(admin.New(w.c).MarkRecovered(w.ctx(), q))
 	return must(w.nodes[server].admin.Status(w.ctx(), &perdurepb.StatusRequest{})).String()
 }
 
@@ -438,7 +439,7 @@ const (
 	localStart = "  - {name: local, services: [{name: l, server: e1}], stores: ["
 )
 
-var ofLocal = client.LostQuery{Cluster: "local"}
+var ofLocal = admin.LostQuery{Cluster: "local"}
 
 // The promotion undoes the move of a store out of a cluster without sites, which still has the earlier messages.
 func TestWayBackOfAMoveThatIsUndone(t *testing.T) {
@@ -488,11 +489,11 @@ func openKeptMove(t *testing.T) *wayBack {
 func TestWayBackLeavesOutAStoreWithoutAFork(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
-		w, third := openKeptMove(t), client.LostQuery{Cluster: "third"}
+		w, third := openKeptMove(t), admin.LostQuery{Cluster: "third"}
 		time.Sleep(30 * time.Second)
 		w.move("local third", mover, "", "{name: s}", mover+"{name: s}")
 		w.resume("third")
-		report, err := w.c.Admin().LostMessages(w.ctx(), third, func(l *client.LostMessage) error {
+		report, err := admin.New(w.c).LostMessages(w.ctx(), third, func(l *client.LostMessage) error {
 			return fmt.Errorf("it offers %s", l.Message.Key)
 		})
 		if w.check(err); !strings.Contains(fmt.Sprint(report.Warnings), "store b is left out") {
@@ -626,7 +627,7 @@ func TestWayBackKnowsDeletionsOfLostKeys(t *testing.T) {
 		remove := func(key string) { w.check(must(w.c.Map(w.ctx(), "seats", "m")).Delete(w.ctx(), key)) }
 		w.part()
 		w.put("seats", "lost", "k1", "k2", "k3")
-		earlier := client.LostQuery{Cluster: "main", Promotion: w.lose("west")}
+		earlier := admin.LostQuery{Cluster: "main", Promotion: w.lose("west")}
 		w.cut(nil)
 		time.Sleep(10 * time.Second)
 		w.part()

@@ -14,6 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/internal/testnet"
@@ -83,14 +84,14 @@ func (n *node) promoteMain(release bool) (*perdurepb.PromoteSiteResponse, error)
 }
 
 // operator connects to all servers that run.
-func (r *twoSites) operator(names ...string) *client.Admin {
+func (r *twoSites) operator(names ...string) *admin.Client {
 	var addresses []string
 	for _, name := range names {
 		addresses = append(addresses, r.nodes[name].ClientAddr())
 	}
 	c := must(r.nodes[names[0]].connectTo(strings.Join(addresses, ",")))
 	r.t.Cleanup(func() { _ = c.Close(r.t.Context()) }) // the context has ended
-	return c.Admin()
+	return admin.New(c)
 }
 
 // warns waits until the status of a server has a text, and returns all of it.
@@ -180,11 +181,11 @@ func promiseCases() subtests {
 		},
 		"the operator reaches the site that has released": func(t *testing.T) {
 			r := sitesWith(t, 1, 1, "standby: sync")
-			e1, admin := r.nodes["e1"], r.operator("w1", "e1")
+			e1, operator := r.nodes["e1"], r.operator("w1", "e1")
 			r.cut(wan)
 			must(e1.admin.ReleaseSite(e1.ctx(), &perdurepb.ReleaseSiteRequest{Site: "west"}))
 			r.publish("e", "b")
-			for _, p := range []*client.Promotion{must(admin.PlanPromotion(e1.ctx(), "west")), must(admin.PromoteSite(e1.ctx(), "west", "shop", false))} {
+			for _, p := range []*admin.Promotion{must(operator.PlanPromotion(e1.ctx(), "west")), must(operator.PromoteSite(e1.ctx(), "west", "shop", false))} {
 				if c := p.Clusters[0]; c.Lossless || !strings.Contains(c.Doubt, "site east has released") {
 					t.Errorf("the plan is %+v", p)
 				}

@@ -13,6 +13,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -166,7 +167,7 @@ func TestDurationsRunWithALeader(t *testing.T) {
 		r.publish(&message.Message{DeliverAfter: 10 * time.Minute, TTL: 10*time.Minute + 20*time.Second})
 		for i := range 20 { // the leader logs its time about every 9 s
 			time.Sleep(7 * time.Second)
-			must(r.c.Admin().LeadCluster(t.Context(), "main", fmt.Sprint("main-", i%3+1)))
+			must(admin.New(r.c).LeadCluster(t.Context(), "main", fmt.Sprint("main-", i%3+1)))
 		}
 		r.after(10*time.Minute-145*time.Second, 1, 1)
 		r.after(7*time.Second, 1, 0)
@@ -189,9 +190,9 @@ func TestClockThatWasAhead(t *testing.T) {
 		}
 		dir := filepath.Join(t.TempDir(), "backup")
 		must(backup.Create(t.Context(), r.c, dir))
-		must(r.c.Admin().SuspendCluster(t.Context(), "main"))
+		must(admin.New(r.c).SuspendCluster(t.Context(), "main"))
 		must(r.c.Admin().ApplyRealm(t.Context(), []byte(timedDefinition(1, "durability: async,")), "test.yaml"))
-		r.nodes[0].until("the store has moved", func() bool { return r.c.Admin().ResumeCluster(t.Context(), "main") == nil })
+		r.nodes[0].until("the store has moved", func() bool { return admin.New(r.c).ResumeCluster(t.Context(), "main") == nil })
 		r.after(0, 2, 0)
 		r.nodes[0].stop()
 
@@ -200,7 +201,7 @@ func TestClockThatWasAhead(t *testing.T) {
 		r.settle(client.Ack(r.take(0).Receipt()))
 		r.settle(client.Nack(r.take(0).Receipt(), time.Second, ""))
 		r.after(3*time.Second, 1, 0)
-		must(r.c.Admin().RaiseLevels(t.Context()))
+		must(admin.New(r.c).RaiseLevels(t.Context()))
 		r.publish(&message.Message{})
 		if r.after(0, 2, 0); r.problems() != "" {
 			t.Errorf("after the restore: %s", r.problems())
@@ -267,7 +268,7 @@ func TestStartLoadAfterClockWasAhead(t *testing.T) {
 		r.restart(0)
 		save(0)
 		r.set(0)
-		must(r.c.Admin().RaiseLevels(t.Context()))
+		must(admin.New(r.c).RaiseLevels(t.Context()))
 		save(1)
 		r.nodes = afresh(t, r.nodes, true)
 		r.nodes[0].apply(timedDefinition(3, ""))

@@ -14,6 +14,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -319,7 +320,7 @@ func testRestoreWithoutTheStandbySite(t *testing.T) {
 	if _, err := must(backup.Read(dir)).Restore(e1.ctx(), to); err == nil || !strings.Contains(err.Error(), "perdure site release west") {
 		t.Fatalf("the restore: %v", err)
 	}
-	must(to.Admin().ReleaseSite(e1.ctx(), "west", ""))
+	must(admin.New(to).ReleaseSite(e1.ctx(), "west", ""))
 	must(must(backup.Read(dir)).Restore(e1.ctx(), to))
 	r.want("e", "a")
 }

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -143,7 +144,7 @@ security:
 	login := client.WithCredentials(client.Password("admin", password))
 	servers := startServer(t, twoClusters)
 	old := servers.Connect(login)
-	if _, err := old.Admin().AddUser(t.Context(), "admin", password); err != nil {
+	if _, err := admin.New(old).AddUser(t.Context(), "admin", password); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := old.Admin().ApplyRealm(t.Context(), []byte(twoClusters+rights), "realm.yaml"); err != nil {
@@ -176,7 +177,7 @@ security:
 	if n := messages(t, fresh); !slices.Equal(n, []uint64{1, 0}) {
 		t.Errorf("the clusters have %d messages", n)
 	}
-	users, err := fresh.Admin().Users(t.Context())
+	users, err := admin.New(fresh).Users(t.Context())
 	if err != nil || len(users.Users) != 1 || !users.Users[0].Password || !users.Secured {
 		t.Errorf("%+v, %v", users, err)
 	}

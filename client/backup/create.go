@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/internal/wholefile"
 	"github.com/perdure/perdure/realm"
@@ -58,7 +59,7 @@ func Create(ctx context.Context, c *client.Client, dir string, opts ...Option) (
 // CreateIn is [Create] for any new folder.
 func CreateIn(ctx context.Context, c *client.Client, in Folder, opts ...Option) (*Manifest, error) {
 	w := &writer{client: c, dir: in, options: newOptions(opts)}
-	w.pauses = pauses{admin: c.Admin(), holds: newHolds(c.Admin())}
+	w.pauses = pauses{admin: admin.New(c), holds: newHolds(admin.New(c))}
 	m, err := w.write(ctx)
 	if err != nil {
 		m = nil
@@ -141,7 +142,7 @@ func (w *writer) write(ctx context.Context) (m *Manifest, err error) {
 // newest returns the newest revision of the definition that any server knows. One server's view may be
 // old, and lack a cluster that has confirmed messages.
 func (w *writer) newest(ctx context.Context) (uint64, error) {
-	found, err := w.client.Admin().GetRealm(ctx, 0)
+	found, err := admin.New(w.client).GetRealm(ctx, 0)
 	if err != nil {
 		return 0, err
 	}
@@ -203,9 +204,9 @@ func (w *writer) remove(ctx context.Context, name string) error {
 // copyAll writes the realm definition and every cluster. If it fails after it has read the
 // definition, it returns the manifest as far as it came, too.
 func (w *writer) copyAll(ctx context.Context) (*Manifest, error) {
-	found, err := w.client.Admin().GetRealm(ctx, 0)
+	found, err := admin.New(w.client).GetRealm(ctx, 0)
 	if err == nil && found.Revision < w.revision {
-		found, err = w.client.Admin().GetRealm(ctx, w.revision)
+		found, err = admin.New(w.client).GetRealm(ctx, w.revision)
 	}
 	if err != nil {
 		return nil, err
@@ -366,7 +367,7 @@ func (w *writer) save(ctx context.Context, c *Cluster, f *summed) error {
 	if c.Service != "" {
 		revision = 0 // all that it has: a store that moves cannot leave a part without a leader
 	}
-	saved, err := w.client.Admin().SaveCluster(ctx, w.realm.Request(w.realm.Cluster(c.Name)), client.SaveRequest{
+	saved, err := admin.New(w.client).SaveCluster(ctx, w.realm.Request(w.realm.Cluster(c.Name)), admin.SaveRequest{
 		Service: c.Service, Online: true, Revision: revision, Progress: step,
 		Out: func() (io.Writer, error) { return f, f.Restart() },
 	})

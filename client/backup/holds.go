@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 const (
@@ -19,14 +19,14 @@ const (
 
 // holds keeps links paused for as long as the backup lives and makes progress.
 type holds struct {
-	admin   *client.Admin
+	admin   *admin.Client
 	id      uint64
 	idle    atomic.Int64 // renewals since the last progress
 	stop    func()       // ends the renewals; nil while it holds nothing
 	renewal sync.WaitGroup
 }
 
-func newHolds(admin *client.Admin) *holds { return &holds{admin: admin, id: rand.Uint64()} }
+func newHolds(admin *admin.Client) *holds { return &holds{admin: admin, id: rand.Uint64()} }
 
 // progress notes that the backup has advanced.
 func (h *holds) progress() { h.idle.Store(0) }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -73,7 +74,7 @@ func TestLinksContinueAfterADeadBackup(t *testing.T) {
 		if got := s.stored("east", "shop"); len(got) != 1 {
 			s.Errorf("store east has %q", got)
 		}
-		page, err := s.client.Admin().Events(s.Context(), client.EventsRequest{})
+		page, err := admin.New(s.client).Events(s.Context(), admin.EventsRequest{})
 		s.check(err)
 		var texts []string
 		for _, e := range page.Events {

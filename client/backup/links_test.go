@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -108,7 +109,7 @@ func testLinks(t *testing.T) {
 	servers := startServer(t, definition)
 	const password = "correct horse"
 	s := &sites{T: t, client: servers.Connect(client.WithCredentials(client.Password("saver", password)))}
-	ctx, admin := t.Context(), s.client.Admin()
+	ctx, admin := t.Context(), admin.New(s.client)
 	s.cross()
 
 	dir := t.TempDir()

@@ -3,7 +3,7 @@ package backup
 import (
 	"runtime/debug"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // Option configures Create and Restore.
@@ -53,17 +53,17 @@ func WithServerMap(servers map[string]string) Option {
 // Progress says how much of a cluster's state file is saved, checked or loaded.
 type Progress struct {
 	Cluster string
-	client.StateProgress
+	admin.StateProgress
 	// Ended is set in the last call for a file, also after a failure. The same file may begin
 	// again: Restore can check it before it loads it, and Create may repeat a backup.
 	Ended bool
 }
 
 // follow reports the progress of one file. The caller calls end after the last step.
-func (o *options) follow(cluster string) (step func(client.StateProgress), end func()) {
+func (o *options) follow(cluster string) (step func(admin.StateProgress), end func()) {
 	now := Progress{Cluster: cluster}
 	o.progress(now)
-	return func(p client.StateProgress) {
+	return func(p admin.StateProgress) {
 			now.StateProgress = p
 			o.progress(now)
 		}, func() {

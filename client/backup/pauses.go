@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 const (
@@ -18,7 +19,7 @@ const (
 // pauses pauses links for a backup, and resumes them. A pause only makes a gap unlikely: Backup.LinkGaps has the proof.
 // So the backup continues if it cannot pause a link.
 type pauses struct {
-	admin  *client.Admin
+	admin  *admin.Client
 	holds  *holds
 	held   []string // the links that the present copy needs paused
 	failed error    // why a link could not be paused

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
@@ -25,7 +26,7 @@ func testPermissionBackup(t *testing.T) {
 	servers := startServer(t, definition)
 	root := servers.Connect(client.WithCredentials(client.Password("root", password)))
 	for _, name := range []string{"root", "job"} {
-		if _, err := root.Admin().AddUser(ctx, name, password); err != nil {
+		if _, err := admin.New(root).AddUser(ctx, name, password); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -42,7 +43,7 @@ func testPermissionBackup(t *testing.T) {
 	if err != nil || m.Users == nil || len(m.Clusters) != 2 || !paused {
 		t.Fatalf("%+v, paused %v: %v", m, paused, err)
 	}
-	_, onServer := job.Admin().SaveCluster(ctx, "a", client.SaveRequest{Online: true})
+	_, onServer := admin.New(job).SaveCluster(ctx, "a", admin.SaveRequest{Online: true})
 	_, applied := job.Admin().ApplyRealm(ctx, []byte(definition), "realm.yaml")
 	_, forEver := job.Admin().PauseLink(ctx, "mesh")
 	for _, err := range []error{onServer, applied, forEver} {
@@ -60,7 +61,7 @@ func TestRestoreByTheWrongUser(t *testing.T) {
 		ctx, dir, check := t.Context(), t.TempDir(), (&sites{T: t}).check
 		as := func(user string) client.Option { return client.WithCredentials(client.Password(user, password)) }
 		root := startServer(t, "").Connect(as("root"))
-		_, err := root.Admin().AddUser(ctx, "root", password)
+		_, err := admin.New(root).AddUser(ctx, "root", password)
 		check(err)
 		_, err = root.Admin().ApplyRealm(ctx, []byte(withLinks("", "a")+"security: {users: [{name: root, allow: [{may: [write-realm, backup]}]}]}\n"), "realm.yaml")
 		check(err)
@@ -78,7 +79,7 @@ func TestRestoreByTheWrongUser(t *testing.T) {
 		if _, err = b.Restore(ctx, shop); !errors.Is(err, client.ErrRealmInvalid) || !strings.Contains(err.Error(), `you are user "shop", and may not restore`) {
 			t.Errorf("the error is %v", err)
 		}
-		if users, err := shop.Admin().ExportUsers(ctx); err != nil || len(users) > 0 {
+		if users, err := admin.New(shop).ExportUsers(ctx); err != nil || len(users) > 0 {
 			t.Errorf("the servers have the users %+v: %v", users, err)
 		}
 	})

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -25,7 +26,7 @@ type Backup struct {
 	// realm and document are the definition. Verify sets them and the fields below.
 	realm    *realm.Realm
 	document []byte
-	users    []client.UserHash
+	users    []admin.UserHash
 	plan     plan
 	level    uint32 // the highest of the states
 }
@@ -75,7 +76,7 @@ func (b *Backup) Restore(ctx context.Context, c *client.Client, opts ...Option) 
 	if err := r.replaceSetup(ctx); err != nil {
 		return nil, err
 	}
-	plan, err := c.Admin().PlanRealm(ctx, r.document, r.Manifest.File.Name)
+	plan, err := admin.New(c).PlanRealm(ctx, r.document, r.Manifest.File.Name)
 	if err != nil {
 		return nil, err
 	}
@@ -153,7 +154,7 @@ func (r *restoration) sameDefinition(ctx context.Context, plan *client.Plan) err
 		status, err := r.client.Admin().BriefStatus(ctx, true)
 		if err == nil && status.Level >= testsLevel {
 			r.oldMatchers = true
-			plan, err = r.client.Admin().PlanRealm(ctx, spelled, r.Manifest.File.Name)
+			plan, err = admin.New(r.client).PlanRealm(ctx, spelled, r.Manifest.File.Name)
 		}
 		if err != nil {
 			return err
@@ -205,7 +206,7 @@ func (r *restoration) try(ctx context.Context) error {
 // last load that it has completed.
 func (r *restoration) tryCluster(ctx context.Context, name string) error {
 	for i, l := range slices.Backward(r.plan.loads[name]) {
-		loaded, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true})
+		loaded, err := r.load(ctx, name, l, admin.LoadRequest{DryRun: true})
 		if errors.Is(err, client.ErrNotEmpty) && i == len(r.plan.loads[name])-1 && r.usedSinceResumption(ctx, name, l) {
 			r.running[name] = true
 			return nil
@@ -229,7 +230,7 @@ func (r *restoration) usedSinceResumption(ctx context.Context, name string, l lo
 		return false
 	}
 	// With Replace, a cluster gives this error only for the load that it has completed.
-	_, err := r.load(ctx, name, l, client.LoadRequest{DryRun: true, Replace: true})
+	_, err := r.load(ctx, name, l, admin.LoadRequest{DryRun: true, Replace: true})
 	return errors.Is(err, client.ErrNotEmpty)
 }
 
@@ -249,9 +250,9 @@ func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 			kept = append(kept, c.Name)
 			continue
 		}
-		var last *client.LoadedState
+		var last *admin.LoadedState
 		for _, l := range r.plan.loads[c.Name][r.done[c.Name]:] {
-			if last, err = r.load(ctx, c.Name, l, client.LoadRequest{}); err != nil {
+			if last, err = r.load(ctx, c.Name, l, admin.LoadRequest{}); err != nil {
 				return nil, &UnfinishedError{Cluster: c.Name, Err: err}
 			}
 		}
@@ -277,7 +278,7 @@ func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 			continue
 		}
 		resumed = name
-		if err := r.client.Admin().ResumeCluster(ctx, name); err != nil {
+		if err := admin.New(r.client).ResumeCluster(ctx, name); err != nil {
 			return nil, &UnfinishedError{Cluster: c.Name, Loaded: true, Err: err}
 		}
 	}
@@ -286,12 +287,12 @@ func (r *restoration) loadAll(ctx context.Context) (kept []string, err error) {
 
 // load loads a cluster, or checks with DryRun whether that is possible. If this backup was loaded before,
 // the cluster stays as it is; if it has been used since, the servers refuse the load.
-func (r *restoration) load(ctx context.Context, cluster string, l load, request client.LoadRequest) (*client.LoadedState, error) {
+func (r *restoration) load(ctx context.Context, cluster string, l load, request admin.LoadRequest) (*admin.LoadedState, error) {
 	step, end := r.options.follow(cluster)
 	defer end()
 	request.Load, request.Progress = l.id(), step
 	request.Open = func() (io.ReadCloser, error) { return l.open(ctx, r.dir) }
-	loaded, err := r.client.Admin().LoadCluster(ctx, r.realm.Request(r.realm.Cluster(cluster)), request)
+	loaded, err := admin.New(r.client).LoadCluster(ctx, r.realm.Request(r.realm.Cluster(cluster)), request)
 	if err == nil && l.whole() && loaded.StateHash != l.from.StateHash {
 		err = errorf(Different, "%s has state hash %s, %s lists %s", l.from.File.Name, loaded.StateHash, manifestName, l.from.StateHash)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/firstrealm"
 	"github.com/perdure/perdure/realm"
 )
@@ -18,7 +19,7 @@ import (
 
 // replaceSetup removes an unused setup, and sets r.vacant. It leaves every other realm alone.
 func (r *restoration) replaceSetup(ctx context.Context) error {
-	now, err := r.client.Admin().GetRealm(ctx, 0)
+	now, err := admin.New(r.client).GetRealm(ctx, 0)
 	switch {
 	case errors.Is(err, client.ErrInvalidArgument): // there is no definition
 		return nil
@@ -37,7 +38,7 @@ func (r *restoration) replaceSetup(ctx context.Context) error {
 	if err := r.mayReplace(ctx, present); err != nil {
 		return err
 	}
-	users, err := r.client.Admin().ExportUsers(ctx) // it fails on a connection that could not carry those of the backup
+	users, err := admin.New(r.client).ExportUsers(ctx) // it fails on a connection that could not carry those of the backup
 	if err != nil {
 		return err
 	}
@@ -60,7 +61,7 @@ func (r *restoration) replaceSetup(ctx context.Context) error {
 // suspendUnused suspends all clusters, so that none confirms a message between the last look and its deletion. It resumes them if one is used.
 func (r *restoration) suspendUnused(ctx context.Context, present *realm.Realm) (used bool, err error) {
 	for i, c := range present.Clusters {
-		_, err := r.client.Admin().SuspendCluster(ctx, c.Name)
+		_, err := admin.New(r.client).SuspendCluster(ctx, c.Name)
 		if errors.Is(err, client.ErrPermissionDenied) { // a later grant would make a revision that no restore replaces
 			refusal := &client.Error{Reason: "REALM_INVALID", Message: "the restore needs administer on cluster " + c.Defined() +
 				" of the setup; grant that in the file of setup_realm, and empty the servers again"}
@@ -78,7 +79,7 @@ func (r *restoration) suspendUnused(ctx context.Context, present *realm.Realm) (
 
 func (r *restoration) resume(ctx context.Context, clusters []realm.Cluster) (err error) {
 	for _, c := range clusters {
-		err = errors.Join(err, r.client.Admin().ResumeCluster(ctx, c.Name))
+		err = errors.Join(err, admin.New(r.client).ResumeCluster(ctx, c.Name))
 	}
 	return err
 }
@@ -110,7 +111,7 @@ func (r *restoration) mayReplace(ctx context.Context, present *realm.Realm) erro
 	if err != nil {
 		return err
 	}
-	plan, err := r.client.Admin().PlanRealm(ctx, document, r.Manifest.File.Name)
+	plan, err := admin.New(r.client).PlanRealm(ctx, document, r.Manifest.File.Name)
 	if err != nil {
 		return err
 	}
@@ -122,9 +123,9 @@ func (r *restoration) mayReplace(ctx context.Context, present *realm.Realm) erro
 
 // removeUsers removes the passwords of the setup that the backup lacks: an operator had deleted them.
 // It keeps only the one with which the caller has logged in, because the restore could not continue without it.
-func (r *restoration) removeUsers(ctx context.Context, users []client.UserHash, secured bool) error {
+func (r *restoration) removeUsers(ctx context.Context, users []admin.UserHash, secured bool) error {
 	for _, u := range users {
-		if slices.ContainsFunc(r.users, func(saved client.UserHash) bool { return saved.Name == u.Name }) {
+		if slices.ContainsFunc(r.users, func(saved admin.UserHash) bool { return saved.Name == u.Name }) {
 			continue
 		}
 		if secured && u.Name == r.client.PasswordUser() {
@@ -132,7 +133,7 @@ func (r *restoration) removeUsers(ctx context.Context, users []client.UserHash, 
 				"after the restore, remove it with perdure user delete", u.Name))
 			continue
 		}
-		if err := r.client.Admin().RemoveUser(ctx, u.Name); err != nil {
+		if err := admin.New(r.client).RemoveUser(ctx, u.Name); err != nil {
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}

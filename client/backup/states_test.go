@@ -19,6 +19,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
@@ -45,7 +46,7 @@ func filled(t *testing.T, definition string) *client.Client {
 // suspendAndApply changes the definition of a suspended cluster. It does not wait for the cluster.
 func suspendAndApply(t *testing.T, c *client.Client, definition string) {
 	t.Helper()
-	if _, err := c.Admin().SuspendCluster(t.Context(), "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := c.Admin().ApplyRealm(t.Context(), []byte(definition), "next.yaml", client.NoWait(), client.AllowDelete()); err != nil {
@@ -130,7 +131,7 @@ func TestEveryStateOfTheRealm(t *testing.T) {
 				if tc.next != "" {
 					suspendAndApply(t, c, tc.next)
 					backUp()
-					if err := c.Admin().ResumeCluster(t.Context(), "main"); err != nil {
+					if err := admin.New(c).ResumeCluster(t.Context(), "main"); err != nil {
 						t.Fatal(err)
 					}
 				}
@@ -165,7 +166,7 @@ func testClassChangesDuringBackup(t *testing.T) {
 func savedAsIs(t *testing.T, c *client.Client, part string) []byte {
 	t.Helper()
 	var file bytes.Buffer
-	if _, err := c.Admin().SaveCluster(t.Context(), part, client.SaveRequest{Online: true, Out: func() (io.Writer, error) {
+	if _, err := admin.New(c).SaveCluster(t.Context(), part, admin.SaveRequest{Online: true, Out: func() (io.Writer, error) {
 		file.Reset()
 		return &file, nil
 	}}); err != nil {
@@ -237,7 +238,7 @@ func TestBackupOfAStoreOnItsWay(t *testing.T) {
 func testBackupOfAStoreOnItsWay(t *testing.T) {
 	const other = "  - {name: other, durability: async, services: [{name: m1, server: s1}]}\n"
 	c := filled(t, withStores("a", "b")+other)
-	if _, err := c.Admin().RaiseLevel(t.Context(), "main"); err != nil {
+	if _, err := admin.New(c).RaiseLevel(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
 	next := strings.Replace(withStores("a", "b"), "}]}, {name: b,", "}]}]}\n"+strings.TrimSuffix(other, "}\n")+", stores: [{name: b,", 1)
@@ -309,7 +310,7 @@ func testOtherServers(t *testing.T) {
 	if _, err := b.Restore(t.Context(), c, WithServerMap(map[string]string{"s5": "s1"})); !errors.Is(err, NoServer) {
 		t.Errorf("a server that the backup does not have: %v", err)
 	}
-	if r, err := c.Admin().GetRealm(t.Context(), 0); err == nil {
+	if r, err := admin.New(c).GetRealm(t.Context(), 0); err == nil {
 		t.Errorf("there is revision %d", r.Revision)
 	}
 	wantRestored(t, dir, map[string]uint64{"a": 1}, WithServerMap(map[string]string{"s4": "s1"}))

@@ -9,6 +9,7 @@ import (
 	"io"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // maxUsers bounds what is read as the users. A user takes some hundred bytes.
@@ -16,7 +17,7 @@ const maxUsers = 16 << 20
 
 // copyUsers writes the users with passwords. It returns nil if there are none.
 func (w *writer) copyUsers(ctx context.Context) (*File, error) {
-	users, err := w.client.Admin().ExportUsers(ctx)
+	users, err := admin.New(w.client).ExportUsers(ctx)
 	if errors.Is(err, client.ErrPermissionDenied) {
 		return nil, fmt.Errorf("a backup contains the users, for which it needs the permission backup or write-realm: %w", err)
 	}
@@ -56,7 +57,7 @@ func (b *Backup) readUsers(ctx context.Context, in io.Reader) error {
 // one could log in.
 func (r *restoration) addUsers(ctx context.Context) error {
 	for _, u := range r.users {
-		if err := r.client.Admin().ImportUser(ctx, u); err != nil {
+		if err := admin.New(r.client).ImportUser(ctx, u); err != nil {
 			return fmt.Errorf("user %s: %w", u.Name, err)
 		}
 	}

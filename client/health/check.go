@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -153,7 +154,7 @@ func formed(ctx context.Context, c *client.Client, s *client.Status, err error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, formingTimeout)
 	defer cancel()
-	_, err = c.Admin().GetRealm(ctx, 0)
+	_, err = admin.New(c).GetRealm(ctx, 0)
 	var answered *client.Error
 	if errors.Is(err, client.ErrRealmForming) && errors.As(err, &answered) {
 		return nil, answered

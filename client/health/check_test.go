@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/perduretest"
@@ -33,7 +34,7 @@ func testSuspendedClusterNeedsAttention(t *testing.T) {
 		t.Errorf("a cluster that does not exist: %v", err)
 	}
 
-	if _, err := c.Admin().SuspendCluster(ctx, "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 	const want = "cluster main: the cluster is suspended; perdure cluster resume main ends that"

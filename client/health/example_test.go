@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -25,7 +26,7 @@ func Example() {
 	}
 	fmt.Println("healthy:", report.Healthy)
 
-	if _, err := c.Admin().SuspendCluster(ctx, "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(ctx, "main"); err != nil {
 		log.Fatal(err)
 	}
 	e, err := health.Examine(ctx, c)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -30,7 +31,7 @@ type Target struct {
 // Find looks up a store and its endpoint in the current realm definition. cluster may be empty. Its errors
 // include client.ErrNoSuchCluster, client.ErrNoSuchStore and client.ErrNoSuchEndpoint.
 func Find(ctx context.Context, c *client.Client, cluster, store string) (*Target, error) {
-	found, err := c.Admin().GetRealm(ctx, 0)
+	found, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return nil, err
 	}

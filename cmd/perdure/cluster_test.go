@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 )
@@ -36,7 +37,7 @@ func TestSuspendTakesLonger(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		_, err := o.Admin().SuspendCluster(ctx, "alpha")
+		_, err := admin.New(o.Client).SuspendCluster(ctx, "alpha")
 		done <- err
 	}()
 	for suspended := false; !suspended; {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -21,13 +22,13 @@ import (
 // eventFeed has the events that perdure events --follow -o json prints.
 type eventFeed struct {
 	t      *testing.T
-	events chan client.RealmEvent
-	seen   []client.RealmEvent
+	events chan admin.RealmEvent
+	seen   []admin.RealmEvent
 	from   time.Time // await ignores earlier events
 }
 
 func (f *eventFeed) Write(line []byte) (int, error) {
-	var e client.RealmEvent
+	var e admin.RealmEvent
 	err := json.Unmarshal(line, &e)
 	f.events <- e
 	return len(line), err
@@ -35,7 +36,7 @@ func (f *eventFeed) Write(line []byte) (int, error) {
 
 // startFeed follows the events until the test ends.
 func startFeed(t *testing.T, args ...string) *eventFeed {
-	f := &eventFeed{t: t, events: make(chan client.RealmEvent, 10_000)}
+	f := &eventFeed{t: t, events: make(chan admin.RealmEvent, 10_000)}
 	ctx, cancel := context.WithCancel(context.Background())
 	ended := make(chan int)
 	var stderr strings.Builder
@@ -55,12 +56,12 @@ func startFeed(t *testing.T, args ...string) *eventFeed {
 func (f *eventFeed) await(kind, part string) {
 	f.t.Helper()
 	late := time.After(time.Minute)
-	for !slices.ContainsFunc(f.seen, func(e client.RealmEvent) bool {
+	for !slices.ContainsFunc(f.seen, func(e admin.RealmEvent) bool {
 		return e.Kind == kind && strings.Contains(e.Text, part) && e.Time.After(f.from)
 	}) {
 		select {
 		case e := <-f.events:
-			if slices.ContainsFunc(f.seen, func(o client.RealmEvent) bool {
+			if slices.ContainsFunc(f.seen, func(o admin.RealmEvent) bool {
 				return o.Time.Equal(e.Time) && o.Server == e.Server && o.Kind == e.Kind && o.Text == e.Text
 			}) {
 				f.t.Errorf("twice: %+v", e)
@@ -187,7 +188,7 @@ endpoints: [{name: small, store: small}]
 	clients, err := c.Admin().Clients(t.Context())
 	for _, info := range clients {
 		if err == nil {
-			_, err = c.Admin().DisconnectClient(t.Context(), info.ID, 0)
+			_, err = admin.New(c).DisconnectClient(t.Context(), info.ID, 0)
 		}
 	}
 	if err != nil {
@@ -207,7 +208,7 @@ endpoints: [{name: small, store: small}]
 	for _, step := range steps {
 		feed.await(step[1], "")
 	}
-	var page client.EventPage
+	var page admin.EventPage
 	text := succeed(t, f, "events", "-o", "json")
 	if err := json.Unmarshal([]byte(text), &page); err != nil || strings.Contains(text, "canary") {
 		t.Fatalf("%v: %s", err, text)

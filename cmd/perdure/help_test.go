@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/client/health"
@@ -65,15 +66,15 @@ func TestJSONKeysAreDocumented(t *testing.T) {
 		amqpview.Consumer{}, amqpcmd.DestroyedView{},
 		amqpcmd.QueuedView{}, amqpview.Envelope{}, amqpview.Death{}, amqptool.Published{}, amqptool.Moved{}, amqptool.Leftover{},
 		messagecmd.DurableView{}, messagecmd.DestroyedView{}, client.StoreInfo{}, client.DurableInfo{}, client.SubscriberInfo{}, client.ClientInfo{}, client.ClientStream{},
-		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, client.SiteSwitch{}, client.Promotion{}, client.PromotedCluster{}, client.SiteRelease{},
+		client.Sites{}, client.Site{}, client.SiteServer{}, client.ClusterSites{}, admin.SiteSwitch{}, admin.Promotion{}, admin.PromotedCluster{}, admin.SiteRelease{},
 		clustercmd.LinkView{}, client.LinkStatus{}, clustercmd.ReadOnlyView{}, cli.ReadOnlyResult{}, client.ReadOnly{},
 		contextcmd.View{}, contextcmd.List{}, contextcmd.Selection{}, topcmd.Sample{}, client.ClusterStats{}, client.ServiceLag{}, client.StoreStats{}, client.DurableStats{}, client.Flow{}, client.Rates{},
-		client.Finding{}, client.Verification{}, client.VerifiedReplica{}, messagecmd.ReplyView{},
+		client.Finding{}, admin.Verification{}, admin.VerifiedReplica{}, messagecmd.ReplyView{},
 		tablecmd.ReadyView{}, tablecmd.EventView{}, client.TableStatus{},
-		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.EndpointView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, client.RealmRevision{}, client.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
+		clustercmd.SuspendView{}, clustercmd.SuspendResult{}, realmcmd.PlanView{}, realmcmd.EndpointView{}, realmcmd.RealmView{}, realmcmd.HistoryView{}, realmcmd.DiffView{}, realmcmd.FormatView{}, admin.RealmRevision{}, admin.RealmLock{}, client.Held{}, client.Change{}, client.Problem{}, cli.DevState{}, devcmd.Result{}, devcmd.Succession{}, cli.VersionInfo{},
 		clustercmd.SiteRecovery{}, clustercmd.StoreRecovery{}, client.Recovered{},
 		statefile.Manifest{}, statefile.Summary{}, statefile.StoreSummary{}, statefile.DurableSummary{}, statefile.Difference{}, statefile.Totals{},
-		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, client.Users{}, client.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, health.Report{}, health.Cluster{}, health.Problem{}, clustercmd.StoppedServer{},
+		clustercmd.SavedView{}, clustercmd.SavedFile{}, clustercmd.LoadedView{}, clustercmd.LoadedStore{}, clustercmd.StateVerified{}, clustercmd.StateDiff{}, clustercmd.BackupResult{}, backup.Manifest{}, backup.Cluster{}, backup.File{}, backup.Missing{}, admin.Users{}, admin.User{}, messagecmd.ImportResult{}, messagecmd.ImportCheck{}, clustercmd.ShutdownView{}, clustercmd.LeadView{}, health.Report{}, health.Cluster{}, health.Problem{}, clustercmd.StoppedServer{},
 	} {
 		for field := range reflect.TypeOf(v).Fields() {
 			key, _, _ := strings.Cut(field.Tag.Get("json"), ",")

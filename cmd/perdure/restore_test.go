@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/wholefile"
@@ -317,7 +318,7 @@ func TestRestoreRefused(t *testing.T) {
 	if code, out := empty.run("restore", dir); code != 1 || !strings.Contains(out, "(DIFFERENT)") {
 		t.Errorf("another file: %d: %s", code, out)
 	}
-	if r, err := empty.Admin().GetRealm(t.Context(), 0); err == nil {
+	if r, err := admin.New(empty.Client).GetRealm(t.Context(), 0); err == nil {
 		t.Errorf("there is revision %d", r.Revision)
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -29,7 +30,7 @@ func TestSecretsStayInside(t *testing.T) {
 		return path
 	}
 	goodFile, wrongFile, tokenFile := file("good", good), file("wrong", wrong+"\n"), file("token", token)
-	now, err := c.Admin().GetRealm(t.Context(), 0)
+	now, err := admin.New(c).GetRealm(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
 	}

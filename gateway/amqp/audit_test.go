@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -52,7 +52,7 @@ func linesWith(text string, parts ...string) (n int) {
 
 func (g *guarded) eventTexts() string {
 	var texts strings.Builder
-	for _, e := range must(g.Connect(g.options...).Admin().Events(g.T.Context(), client.EventsRequest{})).Events {
+	for _, e := range must(admin.New(g.Connect(g.options...)).Events(g.T.Context(), admin.EventsRequest{})).Events {
 		fmt.Fprintln(&texts, e.Kind, e.Text)
 	}
 	return texts.String()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/client/importer"
 	"github.com/perdure/perdure/internal/amqp/topology"
@@ -43,7 +44,7 @@ func (n *node) durableNamed(queue string) (durable string) {
 func (n *node) savedStores(stores ...string) []byte {
 	var file bytes.Buffer
 	out := func() (io.Writer, error) { return &file, nil }
-	must(n.Connect().Admin().SaveCluster(n.T.Context(), "main", client.SaveRequest{Stores: stores, Online: true, Out: out}))
+	must(admin.New(n.Connect()).SaveCluster(n.T.Context(), "main", admin.SaveRequest{Stores: stores, Online: true, Out: out}))
 	return file.Bytes()
 }
 
@@ -80,7 +81,7 @@ func TestPlainNamesAtEveryServer(t *testing.T) {
 			equal(t, "closing", s.Close(ctx), nil)
 			equal(t, "a deletion is refused", errors.Is(c.Admin().DeleteDurable(ctx, "amqp", "a"), client.ErrInvalidArgument), true)
 		}
-		admin := nodes[0].Connect().Admin()
+		admin := admin.New(nodes[0].Connect())
 		equal(t, "a durable of its own is new", must(admin.EnsureDurable(ctx, "amqp", "a", client.Shared(), client.Match(`{"exchange":"x"}`))), true)
 		equal(t, "deleting that", admin.DeleteDurable(ctx, "amqp", "a"), nil)
 		equal(t, "messages", ch.count("a"), 1)
@@ -127,7 +128,7 @@ func TestImportedLettersWaitAgain(t *testing.T) {
 			ch.publish("", "kept", bodies...)
 			time.Sleep(3 * time.Second)
 			text := n.exportedText("", portable.JSONLines)
-			must(n.Connect().Admin().PurgeStore(t.Context(), "amqp", 0))
+			must(admin.New(n.Connect()).PurgeStore(t.Context(), "amqp", 0))
 			for _, queue := range deleted {
 				ch.call(method{ID: wire.QueueDelete, Queue: queue})
 			}
@@ -177,18 +178,18 @@ func TestImportOfMessagesReachesOnlyTheirQueues(t *testing.T) {
 
 func TestLoadKeepsQueuesWhole(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ctx, admin, ch := t.Context(), n.Connect().Admin(), n.channel()
+		ctx, operator, ch := t.Context(), admin.New(n.Connect()), n.channel()
 		load := func(file []byte) error {
-			must(admin.SuspendCluster(ctx, "main"))
+			must(operator.SuspendCluster(ctx, "main"))
 			open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file)), nil }
-			_, err := admin.LoadCluster(ctx, "main", client.LoadRequest{Open: open, Replace: true})
-			return errors.Join(err, admin.ResumeCluster(ctx, "main"))
+			_, err := operator.LoadCluster(ctx, "main", admin.LoadRequest{Open: open, Replace: true})
+			return errors.Join(err, operator.ResumeCluster(ctx, "main"))
 		}
 		ch.queue("work")
 		ch.publish("", "work", "saved")
 		ch.count("work")
 		messages, entries, both := n.savedStores("amqp"), n.savedStores("amqp-topology"), n.savedStores("amqp", "amqp-topology")
-		must(admin.PurgeDurable(ctx, "amqp", "work", 0))
+		must(operator.PurgeDurable(ctx, "amqp", "work", 0))
 		equal(t, "the messages of the same queues", load(messages), nil)
 		ch = n.channel()
 		equal(t, "messages", ch.count("work"), 1)
@@ -198,7 +199,7 @@ func TestLoadKeepsQueuesWhole(t *testing.T) {
 		}
 		equal(t, "both halves", load(both), nil)
 		n.needsAttention()
-		must(n.keeper().Admin().PurgeDurable(ctx, "amqp-topology", "topology", 0))
+		must(admin.New(n.keeper()).PurgeDurable(ctx, "amqp-topology", "topology", 0))
 		n.needsAttention("has 1 message, but its queue was lost")
 		equal(t, "the topology after its loss", load(entries), nil)
 		n.needsAttention()

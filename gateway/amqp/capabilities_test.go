@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -89,7 +90,7 @@ func proveExchangeBindings(_ *testing.T, n *node) {
 }
 
 func proveBlocked(t *testing.T, n *node) {
-	admin, ch, idle, deaf := n.Connect().Admin(), n.channel().confirms(), n.channel(), n.channel(hello{properties: args("product", "old")})
+	admin, ch, idle, deaf := admin.New(n.Connect()), n.channel().confirms(), n.channel(), n.channel(hello{properties: args("product", "old")})
 	ch.queue("suspended")
 	must(admin.SuspendCluster(t.Context(), "main"))
 	ch.publish("", "suspended", "a", "b")

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -18,7 +19,7 @@ import (
 // lead makes the server with an index the leader of the cluster.
 func lead(nodes []*node, index int) {
 	n := nodes[index]
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	eventually(n.T, n.Config.Name+" leads", func() bool {
 		_, err := admin.LeadCluster(n.T.Context(), "main", fmt.Sprint("main-", index+1))
 		return err == nil
@@ -106,7 +107,7 @@ func TestGatewaysDeclareOneQueueAtOnce(t *testing.T) {
 // awaitDurables waits until the virtual host has so many durables for queues.
 func (n *node) awaitDurables(want int) {
 	n.T.Helper()
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	eventually(n.T, fmt.Sprint("there are ", want, " durables"), func() bool {
 		count := 0
 		for _, err := range admin.Durables(n.T.Context(), "amqp", "") {

@@ -12,17 +12,18 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
 
 // changeLeaders moves the leader and cuts it off, in turns, until ctx ends. It never cuts off the first server.
-func changeLeaders(ctx context.Context, nodes []*node, admin *client.Client, seed uint64) {
+func changeLeaders(ctx context.Context, nodes []*node, operator *client.Client, seed uint64) {
 	random, network := rand.New(rand.NewPCG(seed, 1)), nodes[0].Network()
 	for ctx.Err() == nil {
 		at := random.IntN(len(nodes))
-		_, err := admin.Admin().LeadCluster(ctx, "main", fmt.Sprint("main-", at+1)) // a server that was cut off may be behind
+		_, err := admin.New(operator).LeadCluster(ctx, "main", fmt.Sprint("main-", at+1)) // a server that was cut off may be behind
 		time.Sleep(time.Duration(random.IntN(100)) * time.Millisecond)
 		if err == nil && at > 0 && random.IntN(2) == 0 {
 			network.Set(testnet.Around(nodes[at].Config.Name), testnet.Link{Silent: true})
@@ -186,7 +187,7 @@ func TestMessageThatClosesChannelsReachesItsLimit(t *testing.T) {
 func TestAcknowledgementsOutliveTheirSocket(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		ch := nodes[0].channel()
-		must(nodes[0].Connect().Admin().LeadCluster(t.Context(), "main", "main-2"))
+		must(admin.New(nodes[0].Connect()).LeadCluster(t.Context(), "main", "main-2"))
 		ch.queue("jobs")
 		ch.publish("", "jobs", "a", "b", "c")
 		ch.consume("jobs")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -19,14 +20,14 @@ import (
 // recoversEach recovers each lost message in a run of its own, and compares the targets that refuse. It returns how many were stored.
 func (n *node) recoversEach(refusing string, without ...string) (stored int) {
 	n.T.Helper()
-	ctx, c, q := n.T.Context(), n.Connect(), client.LostQuery{Cluster: "main"}
-	_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(c.Admin().LostTopologies(ctx, q)))
+	ctx, c, q := n.T.Context(), n.Connect(), admin.LostQuery{Cluster: "main"}
+	_, targets, err := amqptool.Losses(ctx, c, &realm.Realm{VirtualHosts: []realm.VirtualHost{slashHost}}, must(admin.New(c).LostTopologies(ctx, q)))
 	for _, name := range without {
-		targets = append(targets, client.LostTarget{Name: name})
+		targets = append(targets, admin.LostTarget{Name: name})
 	}
 	q.Targets = new(must(targets, err))
 	var lost []*client.LostMessage
-	must(c.Admin().LostMessages(ctx, q, func(l *client.LostMessage) error {
+	must(admin.New(c).LostMessages(ctx, q, func(l *client.LostMessage) error {
 		lost = append(lost, l)
 		return nil
 	}))
@@ -97,7 +98,7 @@ func TestRecoveredLettersKeepNewerMessages(t *testing.T) {
 // Neither the fields of other lost messages, nor ordinary letters without a route between two recoveries, take room in small.
 func TestRecoveryChargesAQueueOnlyForItsOwn(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		ch.queue("small", "x-max-length-bytes", 16000)
 		ch.keeping("work", "missing")
 		small := []string{must(admin.Durable(t.Context(), "amqp", "small")).Name}
@@ -121,7 +122,7 @@ func TestRecoveryChargesAQueueOnlyForItsOwn(t *testing.T) {
 // is full too. Other letters still drop the head of their queue.
 func TestRecoveredLetterLosesRaceForRoom(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		ch.keeping("work", "amq.direct")
 		work := []string{must(admin.Durable(t.Context(), "amqp", "work")).Name}
 		old := &client.LostMessage{Store: "amqp", ID: 1000, Born: -1, Durables: work, Message: &message.Message{Body: []byte("old"), TTL: 1}}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/message"
@@ -106,7 +107,7 @@ func TestNewLetterPassesNoWaitingOne(t *testing.T) {
 
 func TestWaitingLettersCauseNoWrites(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		entries := func() uint64 {
 			time.Sleep(20 * time.Second)
 			before := must(admin.Status(t.Context())).Clusters[0].Services[0].Applied
@@ -189,7 +190,7 @@ func TestWaitingLettersCountForByteLimit(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		n, bodies := nodes[0], numbers(0, 150)
 		n.Apply(shop(3, ", byte_limit: 16KiB"))
-		admin := n.Connect().Admin()
+		admin := admin.New(n.Connect())
 		for _, leader := range []string{"main-1", "main-2"} {
 			eventually(t, leader+" leads", func() bool {
 				_, err := admin.LeadCluster(t.Context(), "main", leader)
@@ -226,7 +227,7 @@ func TestNextGatewayContinuesWaitingLetters(t *testing.T) {
 
 func TestPurgeOfALetterThatNeverFits(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		ch.fanned("small", "x-max-length-bytes", 1000, "x-overflow", "reject-publish")
 		ch.queue("work", expiresTo("amq.fanout")...)
 		ch.publish("", "work", strings.Repeat("x", 1001), "next")

@@ -5,6 +5,7 @@ package amqp
 import (
 	"testing"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -41,7 +42,7 @@ func TestStopEndsTheWaitForAWindow(t *testing.T) {
 
 func TestWaitingDeclarationIsVisibleAndWritesNothing(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin, topology := n.channel(), n.Connect().Admin(), n.gateway.virtualHost("/").Topology
+		ch, admin, topology := n.channel(), admin.New(n.Connect()), n.gateway.virtualHost("/").Topology
 		ch.queue("q")
 		n.setReadOnly(true)
 		before := must(admin.Store(t.Context(), topology)).LastID

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -50,7 +51,7 @@ func TestDelayedMessagesOutliveFaults(t *testing.T) {
 		nodes = startInTwoSites(t)
 		must(must(backup.Read(dir)).Restore(t.Context(), nodes[0].Connect()))
 		advance()
-		admin := nodes[0].Connect().Admin()
+		admin := admin.New(nodes[0].Connect())
 		eventually(t, "the switch", func() bool {
 			time.Sleep(time.Second) // the standby site copies the restored state first
 			_, err := admin.SwitchSite(t.Context(), "west", "")
@@ -84,7 +85,7 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 
 // withoutLeader kills the server that leads the cluster, and returns the others.
 func withoutLeader(nodes []*node) []*node {
-	t, admin, at := nodes[0].T, nodes[0].Connect().Admin(), -1
+	t, admin, at := nodes[0].T, admin.New(nodes[0].Connect()), -1
 	eventually(t, "the cluster has a leader", func() bool {
 		c := must(admin.Status(t.Context())).Clusters[0]
 		at = slices.IndexFunc(nodes, func(n *node) bool { return n.Config.Name == c.Leader })

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -55,7 +56,7 @@ func TestIfEmptyDeletesNoConfirmedMessage(t *testing.T) {
 
 func TestIfEmptyDuringSuspension(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, deleter, publisher := n.Connect().Admin(), n.channel(), n.channel().confirms()
+		admin, deleter, publisher := admin.New(n.Connect()), n.channel(), n.channel().confirms()
 		deleter.queue("work")
 		must(admin.SuspendCluster(t.Context(), "main"))
 		publisher.publishWith(method{Key: "work", Mandatory: true}, wire.Properties{}, "work")
@@ -120,7 +121,7 @@ func TestDelayQueueOutlivesItsMessages(t *testing.T) {
 	for _, outage := range []string{"suspended", "read-only"} {
 		t.Run(outage, func(t *testing.T) {
 			onOne(t, func(t *testing.T, n *node) {
-				admin, ch := n.Connect().Admin(), n.channel().confirms()
+				admin, ch := admin.New(n.Connect()), n.channel().confirms()
 				ch.queue("work")
 				ch.queue("by queue", deadLettersTo("work", "x-message-ttl", 2000, "x-expires", 2010)...)
 				ch.queue("by message", deadLettersTo("work", "x-expires", 4000)...)
@@ -168,7 +169,7 @@ func TestWaitingLetterKeepsOnlyItsOwnQueue(t *testing.T) {
 
 func TestDeletedMessageBecomesNoLetter(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel().confirms()
+		admin, ch := admin.New(n.Connect()), n.channel().confirms()
 		ch.queue("work")
 		ch.queue("delay", deadLettersTo("work")...)
 		ch.publishWith(method{Key: "delay"}, wire.Properties{Present: wire.HasExpiration, Expiration: "1000"}, "due")
@@ -186,7 +187,7 @@ func TestDeletedMessageBecomesNoLetter(t *testing.T) {
 
 func TestPurgeSparesWaitingLetters(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel()
+		admin, ch := admin.New(n.Connect()), n.channel()
 		ch.queue("dead")
 		ch.queue("work", deadLettersTo("dead")...)
 		ch.publish("", "work", "rejected", "ready")

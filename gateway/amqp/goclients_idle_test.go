@@ -14,7 +14,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -62,7 +62,7 @@ func TestIdleClientEndsWithItsRights(t *testing.T) {
 		g.visit("a", plainLogin("cook", cookPassword))
 		g.visit("b", g.as("cook"))
 		equal(t, "clients", len(g.sharedClients()), 2)
-		equal(t, "changing the password", g.Connect(g.options...).Admin().ChangePassword(t.Context(), "cook", cookPassword+" staple"), nil)
+		equal(t, "changing the password", admin.New(g.Connect(g.options...)).ChangePassword(t.Context(), "cook", cookPassword+" staple"), nil)
 		time.Sleep(tickEvery)
 		equal(t, "clients after that", len(g.sharedClients()), 1)
 		g.Apply(strings.Replace(g.definition, cookGrant, orderGrant, 1), g.options...)
@@ -101,14 +101,14 @@ func TestNoIdleClientStoresAMessageThatWasGivenUp(t *testing.T) {
 
 func TestIdleClientOutlivesALoad(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ctx, admin := t.Context(), n.Connect().Admin()
+		ctx, operator := t.Context(), admin.New(n.Connect())
 		n.channel().queue("work")
 		file := n.savedStores("amqp", "amqp-topology")
 		n.visit("before")
-		must(admin.SuspendCluster(ctx, "main"))
+		must(operator.SuspendCluster(ctx, "main"))
 		open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(file)), nil }
-		_, err := admin.LoadCluster(ctx, "main", client.LoadRequest{Open: open, Replace: true})
-		equal(t, "loading", errors.Join(err, admin.ResumeCluster(ctx, "main")), nil)
+		_, err := operator.LoadCluster(ctx, "main", admin.LoadRequest{Open: open, Replace: true})
+		equal(t, "loading", errors.Join(err, operator.ResumeCluster(ctx, "main")), nil)
 		n.visit("after")
 		n.channel().has("work", "after")
 	})

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/passwords"
@@ -59,7 +60,7 @@ func TestPlainLoginsBesideTLS(t *testing.T) {
 func TestLoginWithAHashFromRabbitMQ(t *testing.T) {
 	onGuarded(t, func(t *testing.T, g *guarded) {
 		ofGuest := must(passwords.ParseDigest("sha256", "wEaKRxjVH9voUOzEUVi06R6FLF3pa5OpYHL0Yng2eyUzO0sO"))
-		if err := g.Connect(g.options...).Admin().ImportUser(t.Context(), client.UserHash{Name: "publish", Hash: ofGuest.Wrap()}); err != nil {
+		if err := admin.New(g.Connect(g.options...)).ImportUser(t.Context(), admin.UserHash{Name: "publish", Hash: ofGuest.Wrap()}); err != nil {
 			t.Fatal(err)
 		}
 		g.channel(plainLogin("publish", "guest")).signs("publish")

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -65,7 +66,7 @@ func secure(n *node, options ...client.Option) *guarded {
 	}
 	g.definition = shop(1, "}, {name: second, cluster: main") + grants +
 		fmt.Sprintf("  issuers: [{url: 'https://login.example', audience: perdure, roles_claim: groups, keys: %q}]\n", keys)
-	must(n.Connect(options...).Admin().AddUser(n.T.Context(), "cook", cookPassword))
+	must(admin.New(n.Connect(options...)).AddUser(n.T.Context(), "cook", cookPassword))
 	g.options = append(options, client.WithCredentials(client.Token(g.token("root", time.Hour))))
 	n.Apply(g.definition, g.options...)
 	eventually(n.T, "the gateway has the virtual host", func() bool { return n.gateway.virtualHost("/") != nil })
@@ -305,7 +306,7 @@ func TestAuditOfOperatorCommands(t *testing.T) {
 		equal(t, "messages", ch.count("work"), 1)
 		root := g.Connect(g.options...)
 		stored := must(operator{root, t}.try(amqpview.Query{Kind: amqpview.Queues, VHost: "second"})).Queues[0].StoredAs
-		must(root.Admin().PurgeDurable(t.Context(), "amqp.second", stored, 0))
+		must(admin.New(root).PurgeDurable(t.Context(), "amqp.second", stored, 0))
 		g.audited(`"user":"root"`, `"action":"Purge"`, stored)
 		equal(t, "the deletion", DeleteQueue(t.Context(), root, "second", stored), nil)
 		g.audited(`"user":"amqp:second"`, `"action":"DeleteDurable"`, stored)
@@ -377,7 +378,7 @@ func TestConnectionEndsWithItsRights(t *testing.T) {
 		time.Sleep(time.Minute + 30*time.Second)
 		expiring.closedWith(wire.ConnectionForced, "expired")
 		g.audited("connection.close", "cook", "UNAUTHENTICATED")
-		if err := g.Connect(g.options...).Admin().ChangePassword(t.Context(), "cook", cookPassword+" staple"); err != nil {
+		if err := admin.New(g.Connect(g.options...)).ChangePassword(t.Context(), "cook", cookPassword+" staple"); err != nil {
 			t.Fatal(err)
 		}
 		byPassword.closedWith(wire.ConnectionForced, "password")

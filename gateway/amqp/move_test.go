@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -236,7 +237,7 @@ func TestMoveBesideConsumers(t *testing.T) {
 		ch.receive("1", "2")
 		n.moves(amqptool.Moving{From: "from", To: "to"}, 1, "2 held")
 		for _, service := range []string{"main-2", "main-3"} { // a new leader does not know the holders at first
-			must(n.Connect().Admin().LeadCluster(t.Context(), "main", service))
+			must(admin.New(n.Connect()).LeadCluster(t.Context(), "main", service))
 			n.moves(amqptool.Moving{From: "from", To: "to"}, 0, "2 held")
 		}
 		ch.has("to", "3")
@@ -264,7 +265,7 @@ func TestMoveCountsAcrossLeaders(t *testing.T) {
 	testtier.Long(t)
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
 		n := nodes[0]
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		ch.stock("0", countedBodies(12, 100_000)...) // two steps
 		ch.queue("1")
 		for round := range 10 {

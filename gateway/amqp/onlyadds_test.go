@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/importer"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/testnet"
@@ -37,9 +38,9 @@ func TestRecoveryKeepsNewerDeadLetters(t *testing.T) {
 		ch.publish("", "parked", "new")
 		time.Sleep(time.Minute)
 		const ofDelay, ofRetry = "the dead-letter target of queue delay", "the dead-letter target of queue retry"
-		admin, r := west.Connect().Admin(), &client.Recovery{Store: "amqp"}
-		must(admin.LostMessages(ch.t.Context(), client.LostQuery{Cluster: "main"}, func(l *client.LostMessage) error {
-			return admin.Recover(ch.t.Context(), r, []*client.LostMessage{l})
+		operator, r := admin.New(west.Connect()), &client.Recovery{Store: "amqp"}
+		must(operator.LostMessages(ch.t.Context(), admin.LostQuery{Cluster: "main"}, func(l *client.LostMessage) error {
+			return operator.Recover(ch.t.Context(), r, []*client.LostMessage{l})
 		}))
 		equal(ch.t, "without routes, latest counts too", strings.Join(r.Full, ", "), ofDelay+", "+ofRetry)
 		west.recoversEach(ofRetry)

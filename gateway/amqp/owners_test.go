@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -58,7 +59,7 @@ func TestClientReturnsBeforeItsGatewayIsRemoved(t *testing.T) {
 				}
 				again := begin(nodes[1])
 				if how == "dies before a suspension" {
-					admin := nodes[0].Connect().Admin()
+					admin := admin.New(nodes[0].Connect())
 					time.Sleep(time.Second)
 					must(admin.SuspendCluster(t.Context(), "main"))
 					time.Sleep(20 * time.Second)

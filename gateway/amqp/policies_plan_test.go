@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
@@ -85,9 +86,9 @@ func TestLostSettingsAreNamed(t *testing.T) {
 		rest := Definition{Kind: KindPolicy, Name: "rest", Arguments: map[string]any{"alternate-exchange": "amq.fanout"}}
 		equal(t, "the settings", putPolicies(e, rest, Definition{Kind: KindQueueType, Name: "quorum"}), nil)
 		equal(t, "the exchange", e.DeclareExchange(topology.Exchange{Name: "orders", Type: "direct", Durable: true}), nil)
-		old := client.LostTopology{Store: "amqp-topology", Entries: e.Finish(), CutOff: map[string]bool{}}
+		old := admin.LostTopology{Store: "amqp-topology", Entries: e.Finish(), CutOff: map[string]bool{}}
 		losses := func() *amqptool.Definitions {
-			d, _, err := amqptool.Losses(t.Context(), n.Connect(), &realm.Realm{VirtualHosts: []realm.VirtualHost{rootHost}}, []client.LostTopology{old})
+			d, _, err := amqptool.Losses(t.Context(), n.Connect(), &realm.Realm{VirtualHosts: []realm.VirtualHost{rootHost}}, []admin.LostTopology{old})
 			return must(d, err)
 		}
 		equal(t, "notes if nothing was cut off", len(losses().LeftOut), 0)

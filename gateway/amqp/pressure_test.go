@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -172,7 +173,7 @@ func TestHeartbeatsEndAClientWithUnreadAnswers(t *testing.T) {
 
 func TestRefusingQueueWithoutItsDurableConfirmsNothing(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.keeper().Admin(), n.channel().confirms()
+		admin, ch := admin.New(n.keeper()), n.channel().confirms()
 		ch.queue("short", "x-max-length", 5, "x-overflow", "reject-publish")
 		time.Sleep(3 * time.Second)
 		for d, err := range admin.Durables(t.Context(), "amqp", "") {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -195,7 +196,7 @@ func TestOptimisticPublishWithoutAnswerIsStoredOnce(t *testing.T) {
 
 // moveVirtualHost moves its stores to another storage class.
 func (n *node) moveVirtualHost(servers int) {
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	must(admin.SuspendCluster(n.T.Context(), "main"))
 	n.Apply(shop(servers, ", durability: sync"))
 	eventually(n.T, "the cluster is resumed", func() bool { return admin.ResumeCluster(n.T.Context(), "main") == nil })
@@ -296,7 +297,7 @@ func TestGroupOfOptimisticPublishesGivesEachMessageItsReceipt(t *testing.T) {
 			channels = append(channels, ch)
 		}
 		time.Sleep(3 * time.Second)
-		admin := nodes[0].keeper().Admin()
+		admin := admin.New(nodes[0].keeper())
 		for d, err := range admin.Durables(t.Context(), "amqp", "") {
 			if strings.HasPrefix(must(d, err).Name, "3#") {
 				equal(t, "deleting", admin.DeleteDurable(t.Context(), "amqp", d.Name), nil)
@@ -339,7 +340,7 @@ func TestOptimisticPublishDoesNotWaitForRoom(t *testing.T) {
 func TestOptimisticPublishDoesNotWaitForSuspendedCluster(t *testing.T) {
 	inEachMode(t, func(t *testing.T, mode string) {
 		onOne(t, func(t *testing.T, n *node) {
-			admin, first, second := n.Connect().Admin(), n.syncPublisher(mode), n.syncPublisher(mode)
+			admin, first, second := admin.New(n.Connect()), n.syncPublisher(mode), n.syncPublisher(mode)
 			first.queue("work")
 			must(admin.SuspendCluster(t.Context(), "main"))
 			for _, pub := range []*syncPublisher{first, second} { // the second optimistic publish must not wait behind the first message

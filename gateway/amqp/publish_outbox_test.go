@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -38,7 +39,7 @@ func passOn(worker testChannel, jobs, size int) {
 }
 
 func (n *node) setReadOnly(on bool) {
-	must(n.Connect().Admin().SetReadOnly(n.T.Context(), "main", "", on))
+	must(admin.New(n.Connect()).SetReadOnly(n.T.Context(), "main", "", on))
 }
 
 func TestReadOnlyBlocksAWorkerWithoutConfirms(t *testing.T) {
@@ -146,7 +147,7 @@ func TestFullStoreDrainsThroughAWorkerWithoutConfirms(t *testing.T) {
 
 func TestStatusNamesWorkersBeyondTheReserve(t *testing.T) {
 	onOneWith(t, ", byte_limit: 128KiB, max_message_size: 16KiB", func(t *testing.T, n *node) {
-		worker, admin := carelessWorker(n, 12, 10500), n.Connect().Admin()
+		worker, admin := carelessWorker(n, 12, 10500), admin.New(n.Connect())
 		named := func() bool {
 			return strings.Contains(fmt.Sprint(must(admin.Status(t.Context())).Clusters[0].Problems), "workers stand still")
 		}

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/unstable"
+	"github.com/perdure/perdure/internal/forgateway"
 )
 
 // An outbox has one transaction under way, and a stream of large messages is a fifth slower that way than through a publisher.
@@ -38,7 +38,7 @@ func (s *sharedClient) openPipeline(g *gateway) *pipeline {
 		return s.mu.pipeline
 	}
 	v := s.key.vhost
-	p, err := c.Publisher(v.ctx, v.Messages, unstable.EndAtRefusal())
+	p, err := c.Publisher(v.ctx, v.Messages, client.ForGateway(forgateway.Settings{EndAtRefusal: true}))
 	if err != nil {
 		s.mu.resumes = time.Now().Add(pipelinePause)
 		return nil

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -384,7 +385,7 @@ func TestStatusNamesAFullVirtualHost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			onOneWith(t, smallHost, func(t *testing.T, n *node) {
-				jobs, admin := carelessWorker(n, 12, 10500), n.Connect().Admin()
+				jobs, admin := carelessWorker(n, 12, 10500), admin.New(n.Connect())
 				named := func() bool {
 					return slices.ContainsFunc(must(admin.Status(t.Context())).Findings, func(f client.Finding) bool {
 						return f.Problem && strings.Contains(f.Text, "virtual host / is full") && strings.Contains(f.Advice, "byte_limit")

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testtier"
@@ -31,7 +32,7 @@ func (o operator) try(q amqpview.Query) (*amqpview.List, error) {
 	if q.Limit == 0 {
 		q.Limit = amqpview.MaxRows
 	}
-	return amqpview.Ask(o.t.Context(), o.Admin(), q)
+	return amqpview.Ask(o.t.Context(), admin.New(o.Client), q)
 }
 
 // sees checks a list. Each row is a text, and the total and the warnings follow if the rows do not say all.
@@ -259,7 +260,7 @@ func TestOperatorDeletesQueue(t *testing.T) {
 func TestOperatorDisconnectsConnection(t *testing.T) {
 	testtier.Long(t)
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
-		ctx, admin, other := t.Context(), nodes[0].Connect().Admin(), nodes[0].channel()
+		ctx, admin, other := t.Context(), admin.New(nodes[0].Connect()), nodes[0].channel()
 		other.queue("work")
 		for _, n := range nodes {
 			for _, by := range []string{"name", "id"} {

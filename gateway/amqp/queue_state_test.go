@@ -7,8 +7,9 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/unstable"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -119,7 +120,7 @@ func TestGetWaitsForTheSettlementsThatMatter(t *testing.T) {
 // A single server needs no majority, so the answer would come before the acknowledgement has its entry.
 func TestGetEmptyFollowsTheStoredAcknowledgements(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.keeper().Admin()
+		ch, admin := n.channel(), admin.New(n.keeper())
 		ch.queue("work")
 		ch.publish("", "work", "a")
 		durable := n.durableNamed("work")
@@ -171,9 +172,10 @@ func TestOnlyQueuesHaveAState(t *testing.T) {
 		c := n.Connect()
 		for store, durable := range map[string]string{"amqp": "work", "orders": "kitchen"} {
 			s := must(c.Subscribe(t.Context(), store, client.Durable(durable), client.NoPrefetch()))
-			_, _, received, err := unstable.ReceiveNow(t.Context(), s)
+			var received, described forgateway.QueueState
+			_, _, err := s.ReceiveWithState(t.Context(), &received)
 			equal(t, "receiving", err, nil)
-			described, d, err := unstable.InspectQueue(t.Context(), c.Admin(), store, durable)
+			d, err := c.Admin().InspectQueue(t.Context(), store, durable, &described)
 			equal(t, "describing", err, nil)
 			equal(t, store+" has a state", received.Given(), store == "amqp")
 			equal(t, "the other state", described, received)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 )
 
@@ -156,7 +157,7 @@ func TestOthersPassSeveralSlowFailures(t *testing.T) {
 // A worker holds messages of two queues through each restart, as Celery holds tasks with an eta.
 func TestTrialsHoldUpAnotherQueueOnlyBriefly(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		ch, admin := n.channel(), n.Connect().Admin()
+		ch, admin := n.channel(), admin.New(n.Connect())
 		ch.queue("dead")
 		ch.queue("mail")
 		for _, queue := range []string{"later", "tomorrow"} {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -17,13 +18,13 @@ import (
 
 // recoverAll does what perdure cluster recover does. It returns what the stores lack.
 func (n *node) recoverAll() (missing []string) {
-	admin, lost := n.Connect().Admin(), map[string][]*client.LostMessage{}
-	must(admin.LostMessages(n.T.Context(), client.LostQuery{Cluster: "main"}, func(l *client.LostMessage) error {
+	operator, lost := admin.New(n.Connect()), map[string][]*client.LostMessage{}
+	must(operator.LostMessages(n.T.Context(), admin.LostQuery{Cluster: "main"}, func(l *client.LostMessage) error {
 		lost[l.Store] = append(lost[l.Store], l)
 		return nil
 	}))
 	for store, messages := range lost {
-		missing = append(missing, must(admin.RecoverMessages(n.T.Context(), store, messages)).Missing...)
+		missing = append(missing, must(operator.RecoverMessages(n.T.Context(), store, messages)).Missing...)
 	}
 	return missing
 }
@@ -66,7 +67,7 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 		old.publish("", "_undeclared", "orphan")
 		old.reject(old.get("_undeclared").Tag, false)
 		equal(t, "confirmations", old.outcomes(1, 5), "+++++")
-		admin := west.Connect().Admin()
+		admin := admin.New(west.Connect())
 		eventually(t, "the promotion", func() bool {
 			time.Sleep(5 * time.Second)
 			_, err := admin.PromoteSite(t.Context(), "west", "shop", false)
@@ -123,7 +124,7 @@ amqp: {vhosts: [{name: /, cluster: main}]}
 		time.Sleep(3 * time.Second)
 		east.isolate(testnet.Link{Cut: true})
 		lostTail(east, old)
-		admin := west.Connect().Admin()
+		admin := admin.New(west.Connect())
 		eventually(t, "the promotion", func() bool {
 			time.Sleep(5 * time.Second)
 			_, err := admin.PromoteSite(t.Context(), "west", "shop", false)
@@ -193,7 +194,7 @@ func TestRecoveryNamesWhatItLeavesOut(t *testing.T) {
 				old.publish("amq.fanout", "", "event")
 				equal(old.t, "confirmation", old.outcomes(1, 1), "+")
 			}, func(west *node, ch testChannel) {
-				report := must(west.Connect().Admin().LostMessages(ch.t.Context(), client.LostQuery{Cluster: "main"}, func(*client.LostMessage) error { return nil }))
+				report := must(admin.New(west.Connect()).LostMessages(ch.t.Context(), admin.LostQuery{Cluster: "main"}, func(*client.LostMessage) error { return nil }))
 				if notes := strings.Join(report.Notes, "; "); !strings.Contains(notes, "whose names a server chose") {
 					ch.t.Errorf("the notes are: %s", notes)
 				}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/testnet"
@@ -225,7 +226,7 @@ func TestFullStoreBlocksPublishers(t *testing.T) {
 
 func TestAcknowledgementsPassSuspension(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel().confirms()
+		admin, ch := admin.New(n.Connect()), n.channel().confirms()
 		ch.queue("work")
 		ch.consume("work")
 		ch.publish("", "work", "before")
@@ -245,7 +246,7 @@ func TestAcknowledgementsPassSuspension(t *testing.T) {
 
 func TestConsumersComeAndGoWhileReadOnly(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.Connect().Admin(), n.channel()
+		admin, ch := admin.New(n.Connect()), n.channel()
 		ch.queue("work")
 		for _, cluster := range []string{"main", ""} { // the second is the whole realm
 			ch.publish("", "work", "stored")
@@ -347,7 +348,7 @@ func TestRestoreKeepsTopology(t *testing.T) {
 
 func TestDeletedDurableComesBack(t *testing.T) {
 	onOne(t, func(t *testing.T, n *node) {
-		admin, ch := n.keeper().Admin(), n.channel().confirms()
+		admin, ch := admin.New(n.keeper()), n.channel().confirms()
 		ch.queue("work")
 		for d, err := range admin.Durables(t.Context(), "amqp", "") {
 			equal(t, "deleting", admin.DeleteDurable(t.Context(), "amqp", must(d, err).Name), nil)

@@ -12,10 +12,10 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/unstable"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
@@ -85,7 +85,7 @@ func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, poole
 	}
 	s.window = ch.conn.nextWindow()
 	ctx := ch.conn.vhost.ctx
-	settings := unstable.With(unstable.Settings{Ramp: &ch.conn.gateway.subscriptions.ramp, Alarm: alarm, Recycle: true})
+	settings := client.ForGateway(forgateway.Settings{Ramp: &ch.conn.gateway.subscriptions.ramp, Alarm: alarm, Recycle: true})
 	try := func(kind ...client.SubscribeOption) (err error) {
 		options := append(kind, settings, client.Durable(durable), client.MustExist(), client.PrefetchBytes(s.window), client.NoPrefetch())
 		if prefetch > 0 {

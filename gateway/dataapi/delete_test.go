@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -44,13 +45,13 @@ func testRepeatedDeletionSparesANewerDurable(t *testing.T) {
 	v.Do("PUT "+work+"2", shared).Has("created", "true")
 	once.Do("POST "+orders+"/messages", bodies("a")).Has("duplicate", "false")
 
-	admin := nodes[0].Connect().Admin()
+	operator := admin.New(nodes[0].Connect())
 	var state bytes.Buffer
-	must(admin.SuspendCluster(t.Context(), "main"))
-	must(admin.SaveCluster(t.Context(), "main", client.SaveRequest{Out: func() (io.Writer, error) { return &state, nil }}))
+	must(operator.SuspendCluster(t.Context(), "main"))
+	must(operator.SaveCluster(t.Context(), "main", admin.SaveRequest{Out: func() (io.Writer, error) { return &state, nil }}))
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(state.Bytes())), nil }
-	must(admin.LoadCluster(t.Context(), "main", client.LoadRequest{Open: open, Replace: true}))
-	if err := admin.ResumeCluster(t.Context(), "main"); err != nil {
+	must(operator.LoadCluster(t.Context(), "main", admin.LoadRequest{Open: open, Replace: true}))
+	if err := operator.ResumeCluster(t.Context(), "main"); err != nil {
 		t.Fatal(err)
 	}
 	once.Ask("DELETE "+work, nil).Refused(409, "CONFLICT", "moved or loaded")

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
@@ -89,7 +90,7 @@ func TestRefusedLoginsSayHowToContinue(t *testing.T) {
 func testRefusedLoginsSayHowToContinue(t *testing.T) {
 	const password, request = "correct horse battery", "GET /v1/endpoints/invented/messages"
 	n := start(t, 1, nil)[0]
-	must(n.Connect().Admin().AddUser(t.Context(), "root", password))
+	must(admin.New(n.Connect()).AddUser(t.Context(), "root", password))
 	n.Apply(shop(1)+grants(), client.WithCredentials(client.Password("root", password)))
 	v := n.visit(nil)
 	if got := v.Ask(request, nil).Refused(401, "UNAUTHENTICATED", "").Header.Get("WWW-Authenticate"); !strings.HasPrefix(got, "Basic ") {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
@@ -157,9 +158,9 @@ func testWaitingRequestsEndWithTheirRights(t *testing.T) {
 	n := start(t, 3, nil)[0]
 	issuers, sign := apitest.NewIssuer(t)
 	definition := strings.Replace(shop(1), "server: s1", "server: s2", 1) + grants() + issuers
-	must(n.Connect().Admin().AddUser(t.Context(), "cook", password))
+	must(admin.New(n.Connect()).AddUser(t.Context(), "cook", password))
 	asRoot := client.WithCredentials(client.Token(sign("root", time.Hour)))
-	must(n.Connect().Admin().AddUser(t.Context(), "root", password))
+	must(admin.New(n.Connect()).AddUser(t.Context(), "root", password))
 	n.Apply(definition, client.WithCredentials(client.Password("root", password)))
 	v := n.visit(nil)
 	eventually(t, "s1 knows the users", func() bool { return v.Ask("GET "+orders+"/messages", nil).Status == 401 })
@@ -175,7 +176,7 @@ func testWaitingRequestsEndWithTheirRights(t *testing.T) {
 	(<-expiring).Refused(401, "UNAUTHENTICATED", "expired")
 	byPassword := basic(password).Later(receive, nil)
 	n.awaitWaiting(2)
-	if err := n.Connect(asRoot).Admin().ChangePassword(t.Context(), "cook", password+" staple"); err != nil {
+	if err := admin.New(n.Connect(asRoot)).ChangePassword(t.Context(), "cook", password+" staple"); err != nil {
 		t.Fatal(err)
 	}
 	(<-byPassword).Refused(401, "UNAUTHENTICATED", "password")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
@@ -28,7 +29,7 @@ func withPassword(v visitor, user, password string) visitor {
 // behindProxy starts a server with the user cook. It trusts the proxies of its own machine.
 func behindProxy(t *testing.T) *node {
 	n := start(t, 1, func(c *server.Config) { c.TrustedProxies = "127.0.0.1" })[0]
-	must(n.Connect().Admin().AddUser(t.Context(), "cook", cookPassword))
+	must(admin.New(n.Connect()).AddUser(t.Context(), "cook", cookPassword))
 	n.Apply(shop(1) + `security:
   users:
     - {name: cook, allow: [{may: [write-realm]}, {may: [publish, subscribe], endpoints: [orders]}]}
@@ -67,7 +68,7 @@ func testTLSBehindAProxyHeader(t *testing.T) {
 	}
 	c := must(client.Connect(t.Context(), n.ClientAddr(), client.WithTLS(root), client.WithDialer(n.passOn("192.0.2.3"))))
 	defer c.Close(t.Context())
-	must(c.Admin().AddUser(t.Context(), "cook", cookPassword))
+	must(admin.New(c).AddUser(t.Context(), "cook", cookPassword))
 	eventually(t, "the audit log has the caller of gRPC", func() bool { return n.Audited(`"192.0.2.3:77"`, "root") })
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 )
@@ -67,7 +68,7 @@ func TestTimeoutOfASuspendedCluster(t *testing.T) {
 
 func testTimeoutOfASuspendedCluster(t *testing.T) {
 	n, v := single(t)
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	v.Do("POST "+orders+"/messages?timeout=1m", bodies("before"))
 	must(admin.SuspendCluster(t.Context(), "main"))
 	if r := v.Ask("POST "+orders+"/messages?timeout=1s", bodies("meanwhile")); r.Status != 503 {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/internal/testnet"
@@ -65,7 +66,7 @@ func testSettle(t *testing.T) {
 		}
 	}
 	v.Do("POST "+kitchen+"/settle", object{"ack": []string{taken[0].Receipt, taken[1].Receipt}}).Has("ack", `["OK","NOT_OWNER"]`, "failed", "1", "nack", "")
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	eventually(t, "the rejected message is a dead letter", func() bool {
 		for letter, err := range admin.DeadLetters(t.Context(), "failed", client.Letters{}) {
 			return err == nil && strings.Contains(string(must(json.Marshal(letter))), "burnt")

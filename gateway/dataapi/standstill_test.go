@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/store"
@@ -17,7 +17,7 @@ import (
 
 // standStill suspends the cluster for a minute.
 func (n *node) standStill() {
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	must(admin.SuspendCluster(n.T.Context(), "main"))
 	time.Sleep(time.Minute)
 	if err := admin.ResumeCluster(n.T.Context(), "main"); err != nil {
@@ -59,7 +59,7 @@ func testReadersGetTheRealEndOfADelay(t *testing.T) {
 		ends["browse"] = append(ends["browse"], must(must(m, err).Message()).DeliverAt.Add(m.Postponed()))
 	}
 	var state bytes.Buffer
-	must(c.Admin().SaveCluster(t.Context(), "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &state, nil }}))
+	must(admin.New(c).SaveCluster(t.Context(), "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return &state, nil }}))
 	delays := must(store.ReadSavedDelays(bytes.NewReader(state.Bytes())))
 	if err := statefile.Export(&state, statefile.Selection{}, func(m *statefile.Message) error {
 		ends["export"] = append(ends["export"], m.DeliverAt.Add(delays.Postponed(m)))

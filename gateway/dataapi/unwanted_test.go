@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 )
@@ -87,7 +88,7 @@ func testRejectionWinsOverALaterAck(t *testing.T) {
 	nodes := start(t, 3, nil)
 	n, v := nodes[0], nodes[0].visit(nil)
 	n.Apply(strings.Replace(shop(3), "- name: failed", "- {name: failed, message_limit: 1}", 1))
-	admin := n.Connect().Admin()
+	admin := admin.New(n.Connect())
 	letters := func(want uint64) {
 		eventually(t, fmt.Sprint(want, " letters"), func() bool { return must(admin.Store(t.Context(), "failed")).Messages == want })
 	}
@@ -116,7 +117,7 @@ func testRedriveLeavesUnwantedLetters(t *testing.T) {
 	const count = 1500 // more than a page
 	n, v := single(t)
 	n.Apply(strings.Replace(shop(1), "max_message_size: 1KiB", `durables: [{name: third, type: shared, matcher: '{"rest":0}'}]`, 1))
-	admin, ctx := n.Connect().Admin(), t.Context()
+	admin, ctx := admin.New(n.Connect()), t.Context()
 	for range 2 {
 		var list []object
 		var receipts []string

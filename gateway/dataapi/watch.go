@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/unstable"
 	"github.com/perdure/perdure/gateway/httpjson"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/internal/longlock"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -49,7 +49,7 @@ func watch(ctx context.Context, c *call) (any, error) {
 		switch resumes = v.Revision != 0; {
 		case !resumes:
 		case early:
-			options = append(options, unstable.AfterPlace(unstable.Place{After: uint64(v.Revision), History: v.Lineage, Until: number}))
+			options = append(options, client.AfterPlace(forgateway.Place{After: uint64(v.Revision), History: v.Lineage, Until: number}))
 		default:
 			s.ready = true
 			options = append(options, client.AfterVersion(v), client.WithMapID(number))
@@ -127,7 +127,7 @@ func (s *events) pass(d client.Delivery) (err error) {
 	case s.ready:
 		id = eventID(v, d.MapID())
 	default:
-		id = earlyEventID(unstable.PlaceOf(d))
+		id = earlyEventID(d.Place())
 	}
 	if err := s.take(sizeOf(data)); err != nil {
 		return err
@@ -162,7 +162,7 @@ func eventID(v client.Version, mapID uint64) string { return fmt.Sprintf("%v.%x"
 
 // earlyEventID returns where a caller can resume before ready. A leading zero after the point marks it. A server that
 // does not know the mark sees the id of an event from another lineage, and begins again with a reset.
-func earlyEventID(p unstable.Place) string {
+func earlyEventID(p forgateway.Place) string {
 	return fmt.Sprintf("%v.0%x", client.Version{Revision: message.ID(p.After), Lineage: p.History}, p.Until)
 }
 

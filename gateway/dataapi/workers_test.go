@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/meter"
@@ -120,7 +121,7 @@ func (a *account) line() string {
 	return fmt.Sprint("working ", len(leases), " ", len(a.held))
 }
 
-func compareWith(t *testing.T, ledger []*account, admin *client.Admin) (workers int) {
+func compareWith(t *testing.T, ledger []*account, admin *admin.Client) (workers int) {
 	t.Helper()
 	want, shown, listed, byName := map[string]string{}, map[string]string{}, map[string]string{}, map[string]*account{}
 	for _, a := range ledger {
@@ -165,7 +166,7 @@ func TestWorkersAgreeWithALedger(t *testing.T) {
 func testWorkersAgreeWithALedger(t *testing.T) {
 	nodes := start(t, 3, nil)
 	nodes[0].Apply(shop(3))
-	admin, random := nodes[0].Connect().Admin(), rand.New(rand.NewPCG(1, 2))
+	admin, random := admin.New(nodes[0].Connect()), rand.New(rand.NewPCG(1, 2))
 	nodes[0].visit(nil).Do("POST "+orders+"/messages", bodies(make([]string, 300)...))
 	ledger := []*account{{name: "in go", own: nodes[1].Connect(client.WithName("in go"))}}
 	for i, n := range nodes {
@@ -214,7 +215,7 @@ func testWorkersAgreeWithALedger(t *testing.T) {
 }
 
 // states returns the names and states of the workers of kitchen, and how many of them count.
-func states(t *testing.T, admin *client.Admin) string {
+func states(t *testing.T, admin *admin.Client) string {
 	d := must(admin.Durable(t.Context(), "orders", "kitchen"))
 	text := fmt.Sprint(d.Subscribers)
 	for _, s := range d.Subscribed {
@@ -230,7 +231,7 @@ func TestWorkersThatGoStopCounting(t *testing.T) {
 
 func testWorkersThatGoStopCounting(t *testing.T) {
 	n, v := single(t)
-	admin, nodes := n.Connect().Admin(), []*node{n}
+	admin, nodes := admin.New(n.Connect()), []*node{n}
 	expect := func(after time.Duration, want string) {
 		t.Helper()
 		if time.Sleep(after); states(t, admin) != want {
@@ -296,7 +297,7 @@ func TestWorkersAtANewLeader(t *testing.T) {
 func testWorkersAtANewLeader(t *testing.T) {
 	nodes := start(t, 3, nil)
 	nodes[0].Apply(shop(3))
-	admin, v := nodes[0].Connect().Admin(), nodes[0].visit(nil)
+	admin, v := admin.New(nodes[0].Connect()), nodes[0].visit(nil)
 	v.Do("POST "+orders+"/messages", bodies("a", "b", "c"))
 	must(admin.LeadCluster(t.Context(), "main", "main-2"))
 	ada := v.With(clientHeader, "1 ada")

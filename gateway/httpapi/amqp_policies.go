@@ -4,7 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
@@ -36,7 +36,7 @@ func (c *call) hostWithRoom(ctx context.Context, copies int64) (realm.VirtualHos
 }
 
 // topologyBytes estimates a copy of the topology in a store, without reading it.
-func topologyBytes(ctx context.Context, admin *client.Admin, store string) (int64, error) {
+func topologyBytes(ctx context.Context, admin *admin.Client, store string) (int64, error) {
 	d, err := admin.Durable(ctx, store, realm.TopologyDurable)
 	if err != nil {
 		return 0, err

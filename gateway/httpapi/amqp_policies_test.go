@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -13,7 +14,7 @@ func TestAMQPPolicies(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		n, v := withQueues(t)
-		if size := must(topologyBytes(t.Context(), n.Connect().Admin(), "amqp-topology")); size < 5*topologyEntryBytes {
+		if size := must(topologyBytes(t.Context(), admin.New(n.Connect()), "amqp-topology")); size < 5*topologyEntryBytes {
 			t.Errorf("three queues and two bindings count as %d bytes", size)
 		}
 		policy := object{"policy": "short", "pattern": "^parked$", "definition": object{"max-length": 5}, "priority": int64(-1 << 40)}

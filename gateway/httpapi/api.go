@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/access"
@@ -90,7 +91,7 @@ type call struct {
 	held   *meter.Request
 	who    access.Principal
 	client *client.Client // acts in the name of who
-	admin  *client.Admin
+	admin  *admin.Client
 	lines  progressLines
 }
 
@@ -188,7 +189,7 @@ func (c *call) connect(ctx context.Context, retry time.Duration) (err error) {
 		client.WithoutLeanTransport(), client.WithDialer(func(context.Context, string) (net.Conn, error) { return g.Dial(c.who), nil }),
 		client.WithLogger(slog.New(slog.DiscardHandler)))
 	if err == nil {
-		c.admin = c.client.Admin()
+		c.admin = admin.New(c.client)
 	}
 	return err
 }

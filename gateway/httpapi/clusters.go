@@ -5,12 +5,12 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
-func suspendCluster(ctx context.Context, c *call) (*client.Suspension, error) {
+func suspendCluster(ctx context.Context, c *call) (*admin.Suspension, error) {
 	return c.admin.SuspendCluster(ctx, c.name("cluster"))
 }
 
@@ -18,12 +18,12 @@ func resumeCluster(ctx context.Context, c *call) (nothing, error) {
 	return nothing{}, c.admin.ResumeCluster(ctx, c.name("cluster"))
 }
 
-func leadCluster(ctx context.Context, c *call) (*client.Leadership, error) {
+func leadCluster(ctx context.Context, c *call) (*admin.Leadership, error) {
 	return c.admin.LeadCluster(ctx, c.name("cluster"), c.Text("service"))
 }
 
-func verifyCluster(ctx context.Context, c *call) (*client.Verification, error) {
-	return c.admin.VerifyCluster(ctx, c.name("cluster"), func(v *client.Verification) {
+func verifyCluster(ctx context.Context, c *call) (*admin.Verification, error) {
+	return c.admin.VerifyCluster(ctx, c.name("cluster"), func(v *admin.Verification) {
 		read, _ := v.Bytes()
 		c.lines.set(progress{Cluster: c.name("cluster"), Bytes: read})
 	})
@@ -55,9 +55,9 @@ func saveCluster(ctx context.Context, c *call) (*savedFiles, error) {
 	}
 	files := []savedFile{}
 	for _, part := range parts {
-		saved, err := c.admin.SaveCluster(ctx, part.name, client.SaveRequest{
+		saved, err := c.admin.SaveCluster(ctx, part.name, admin.SaveRequest{
 			Service: c.Text("service"), Stores: part.stores, Online: c.Flag("online"),
-			Progress: func(p client.StateProgress) { c.lines.set(progress{part.name, p.Bytes, p.Messages, p.TotalMessages}) },
+			Progress: func(p admin.StateProgress) { c.lines.set(progress{part.name, p.Bytes, p.Messages, p.TotalMessages}) },
 		})
 		if err != nil {
 			return nil, after(httpjson.Doubtful(err), &savedFiles{files}, len(files) > 0)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -18,7 +19,7 @@ func testPathsAndHeadersKeepTheirMeaning(t *testing.T) {
 	n := start(t, 1, nil)[0]
 	n.Apply("realm: shop\nclusters: [{name: main, services: [{name: m1, server: s1}], stores: [{name: orders}]}]\n" +
 		"endpoints: [{name: orders, store: orders, templates: [ftl.shared.template]}]")
-	admin, v := n.Connect().Admin(), n.visit(nil)
+	admin, v := admin.New(n.Connect()), n.visit(nil)
 	for _, name := range []string{"work", "x/../work", "/"} {
 		must(admin.EnsureDurable(t.Context(), "orders", name, client.Shared()))
 	}

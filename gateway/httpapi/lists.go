@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/httpjson"
 )
@@ -128,7 +129,7 @@ type recentStats struct {
 
 // get returns the rates since an earlier request, if there was one. It always makes the call, so
 // the server checks the permission.
-func (r *recentStats) get(ctx context.Context, admin *client.Admin) (map[rated]*client.Rates, error) {
+func (r *recentStats) get(ctx context.Context, admin *admin.Client) (map[rated]*client.Rates, error) {
 	r.mu.Lock()
 	earlier, young := r.mu.stats, time.Since(r.mu.at) < ratesLeast
 	r.mu.Unlock()

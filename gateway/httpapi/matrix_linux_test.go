@@ -34,6 +34,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -550,7 +551,7 @@ func TestMatrixOfWrongRequests(t *testing.T) {
 		t.Cleanup(func() { _ = c.Close(t.Context()) }) // the test has ended, and its context, too
 		return c
 	}
-	founder := connect().Admin()
+	founder := admin.New(connect())
 	must(founder.AddUser(ctx, "admin", matrixPassword))
 	must(founder.AddUser(ctx, "shop", matrixPassword))
 	login := client.WithCredentials(client.Password("admin", matrixPassword))

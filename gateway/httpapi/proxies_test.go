@@ -5,6 +5,7 @@ package httpapi
 import (
 	"testing"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/server"
 )
@@ -21,7 +22,7 @@ func testCallerBehindALocalProxy(t *testing.T) {
 	n.visit(nil).With("X-Forwarded-For", "127.0.0.1").Ask("GET /status", nil).Refused(403, "PERMISSION_DENIED", "other machines")
 
 	const secret = "correct horse"
-	must(n.Connect().Admin().AddUser(t.Context(), "keeper", secret))
+	must(admin.New(n.Connect()).AddUser(t.Context(), "keeper", secret))
 	n.Apply(shop(1) + "security: {users: [{name: keeper, allow: [{may: [write-realm]}]}]}\n")
 	v := n.visit(nil).With("X-Forwarded-For", "192.0.2.1")
 	v.Do("GET /session", nil).Has("login", `["password"]`)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/message"
 )
@@ -26,8 +26,8 @@ func purgeStoreMessages(ctx context.Context, c *call) (purgedMessages, error) {
 	return purgedMessages{httpjson.LineageText(purged.Lineage), purged.Messages}, err
 }
 
-func (c *call) selection() client.Selection {
-	return client.Selection{IDs: httpjson.Value[[]message.ID](c.Params, "ids"), Lineage: httpjson.Value[uint64](c.Params, "lineage"), DryRun: c.Flag("dry_run")}
+func (c *call) selection() admin.Selection {
+	return admin.Selection{IDs: httpjson.Value[[]message.ID](c.Params, "ids"), Lineage: httpjson.Value[uint64](c.Params, "lineage"), DryRun: c.Flag("dry_run")}
 }
 
 var lineageKind = httpjson.Kind{Parse: parseLineage, Schema: httpjson.Schema{"type": "string", "pattern": "^[0-9a-fA-F]{16}$"}}

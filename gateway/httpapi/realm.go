@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
@@ -15,10 +16,10 @@ import (
 const defaultFile = "http-api"
 
 // revision returns a revision of the realm definition. 0 means the newest, which is empty if none was applied.
-func (c *call) revision(ctx context.Context, number uint64) (*client.Realm, error) {
+func (c *call) revision(ctx context.Context, number uint64) (*admin.Realm, error) {
 	found, err := c.admin.GetRealm(ctx, number)
 	if number == 0 && errors.Is(err, client.ErrInvalidArgument) {
-		return &client.Realm{}, nil
+		return &admin.Realm{}, nil
 	}
 	return found, err
 }
@@ -37,7 +38,7 @@ func (c *call) definition(ctx context.Context) (*realm.Realm, error) {
 
 // shownRealm has the document as text.
 type shownRealm struct {
-	*client.Realm
+	*admin.Realm
 	Document string `json:"document"`
 }
 
@@ -56,7 +57,7 @@ func getRealm(ctx context.Context, c *call) (_ *shownRealm, err error) {
 }
 
 type revisionList struct {
-	Revisions []client.RealmRevision `json:"revisions"`
+	Revisions []admin.RealmRevision `json:"revisions"`
 }
 
 func listRevisions(ctx context.Context, c *call) (revisionList, error) {
@@ -145,7 +146,7 @@ func shownPlan(p *client.Plan, err error) (*client.Plan, error) {
 }
 
 type raisedLevels struct {
-	Raised []client.Raised `json:"raised"`
+	Raised []admin.Raised `json:"raised"`
 }
 
 func upgradeRealm(ctx context.Context, c *call) (*raisedLevels, error) {

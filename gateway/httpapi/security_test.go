@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -171,7 +172,7 @@ func testLogIn(t *testing.T) {
 	const password = "correct horse battery"
 	a := apitest.NewAuthority(t)
 	n := start(t, 1, func(c *server.Config) { a.Secure(c); c.Insecure = true })[0]
-	admin := n.Connect(client.WithTLS(a.Trusted(a.Issue("root")))).Admin()
+	admin := admin.New(n.Connect(client.WithTLS(a.Trusted(a.Issue("root")))))
 	issuers, sign := apitest.NewIssuer(t)
 	must(admin.AddUser(t.Context(), "keeper", password))
 	must(admin.ApplyRealm(t.Context(), []byte(shop(1)+grants()+issuers), "shop.yaml"))

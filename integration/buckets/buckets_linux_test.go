@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
@@ -168,9 +169,9 @@ func disaster(r *rig) {
 	old := r.servers(3, schedule...)
 	old.Tolerate("backup failed")
 	old.Apply(harness.Definition(harness.Cluster{Name: "main"}))
-	stored, err := old.Client().Admin().GetRealm(r.Context(), 0)
+	stored, err := admin.New(old.Client()).GetRealm(r.Context(), 0)
 	check(r.T, err)
-	_, err = old.Client().Admin().AddUser(r.Context(), "alice", "correct horse")
+	_, err = admin.New(old.Client()).AddUser(r.Context(), "alice", "correct horse")
 	check(r.T, err)
 	p, err := old.Client(client.WithRetry(patience)).Publisher(r.Context(), "main")
 	check(r.T, err)
@@ -228,9 +229,9 @@ func disaster(r *rig) {
 	fresh.Tolerate("backup failed") // during the restoration
 	r.run(0, newest.Dir+": realm tests", "restore", r.place, "--connect", fresh.Connect())
 	c := fresh.Client()
-	found, err := c.Admin().GetRealm(r.Context(), 0)
+	found, err := admin.New(c).GetRealm(r.Context(), 0)
 	check(r.T, err)
-	users, err := c.Admin().ExportUsers(r.Context())
+	users, err := admin.New(c).ExportUsers(r.Context())
 	check(r.T, err)
 	if string(found.Document) != string(stored.Document) || len(users) != 1 || users[0].Name != "alice" {
 		r.Errorf("%d users, and the definition\n%s", len(users), found.Document)

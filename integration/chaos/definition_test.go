@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/realm"
 )
@@ -82,7 +83,7 @@ func (r *run) hasDoors() bool { return slices.Contains(storesOf(r.workloads), vi
 func (r *run) hasSecond() bool { return len(r.broken) == 0 && !r.held }
 
 // newest reads the newest definition.
-func newest(ctx context.Context, admin *client.Admin) (def *realm.Realm, revision uint64, err error) {
+func newest(ctx context.Context, admin *admin.Client) (def *realm.Realm, revision uint64, err error) {
 	got, err := admin.GetRealm(ctx, 0)
 	if err != nil {
 		return nil, 0, err
@@ -104,7 +105,7 @@ func (r *run) cluster(ctx context.Context) (*realm.Cluster, error) {
 var errUnchanged = errors.New("unchanged")
 
 // editRealm changes the newest definition.
-func editRealm(ctx context.Context, admin *client.Admin, change func(*realm.Realm) error) error {
+func editRealm(ctx context.Context, admin *admin.Client, change func(*realm.Realm) error) error {
 	def, revision, err := newest(ctx, admin)
 	if err != nil {
 		return err

@@ -17,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/integration/internal/disaster"
 )
@@ -80,7 +81,7 @@ func (m *machines) Connect(ctx context.Context, servers []string) (*client.Clien
 	return client.Connect(ctx, strings.Join(addresses, ","))
 }
 
-func (m *machines) WayBack(ctx context.Context, _ *client.Admin, cluster string, stores []string) error {
+func (m *machines) WayBack(ctx context.Context, _ *admin.Client, cluster string, stores []string) error {
 	if !m.imports {
 		return failure(m.perdure(ctx, "cluster", "recover", cluster, "--yes"))
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/realm"
 )
@@ -68,7 +69,7 @@ var classBehindLink = fault{name: "class-behind-link", kind: alone, notSites: tr
 	}
 	if servers, err := u.admin.CoreServers(u.call()); err == nil && u.rng.IntN(3) == 0 {
 		core = slices.DeleteFunc(slices.Clone(core), func(n *harness.Node) bool {
-			return !slices.ContainsFunc(servers.Servers, func(s client.CoreServer) bool { return s.Name == n.Name && s.State == "leader" })
+			return !slices.ContainsFunc(servers.Servers, func(s admin.CoreServer) bool { return s.Name == n.Name && s.State == "leader" })
 		})
 	}
 	c, err := client.Connect(u.call(), next.Client, u.security.options(time.Hour)...) // this server reaches all others
@@ -78,10 +79,10 @@ var classBehindLink = fault{name: "class-behind-link", kind: alone, notSites: tr
 	defer c.Close(u.ctx)
 	u.separate([]*harness.Node{old}, core, bothWays)
 	sleep(u.ctx, 3*time.Second)
-	err = u.setClass(c.Admin(), def, class, u.few(moving[1:])...)
+	err = u.setClass(admin.New(c), def, class, u.few(moving[1:])...)
 	sleep(u.ctx, 3*time.Second) // the clients write meanwhile
 	// The fault has occurred if the realm has the change. A leader that cannot hear of it must refuse to resume.
-	changed, _, unread := newest(u.call(), c.Admin())
+	changed, _, unread := newest(u.call(), admin.New(c))
 	if unread == nil {
 		_, s := changed.Store(moving[1].stores[0].name)
 		u.mayFail = s.Durability == class
@@ -96,7 +97,7 @@ func hasParts(def *realm.Realm) bool {
 }
 
 // setClass changes the class of the workloads' stores. 0 is the class of their cluster.
-func (u *turn) setClass(admin *client.Admin, def *realm.Realm, class realm.Durability, moving ...workload) error {
+func (u *turn) setClass(admin *admin.Client, def *realm.Realm, class realm.Durability, moving ...workload) error {
 	stores := storesOf(moving)
 	var clusters []string
 	for _, name := range stores {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 )
 
@@ -86,7 +87,7 @@ func (u *turn) forceRealm(ctx context.Context) (err error) {
 	for _, n := range u.fleet.Nodes {
 		var c *client.Client
 		if c, err = client.Connect(ctx, n.Client, u.security.options(time.Hour)...); err == nil {
-			_, err = c.Admin().ForceQuorum(ctx, "", nil, true)
+			_, err = admin.New(c).ForceQuorum(ctx, "", nil, true)
 			_ = c.Close(ctx) // it has nothing to flush
 		}
 		if u.say("force the realm at %s: %v", n.Name, err); err == nil {

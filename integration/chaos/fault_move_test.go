@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/realm"
 )
 
@@ -76,7 +77,7 @@ func storesOf(list []workload) (names []string) {
 
 // move applies a change that moves the stores of workloads, as docs/reference/definition.md says. It resumes the clusters in a
 // random order. If that fails, heals repeats it.
-func (u *turn) move(admin *client.Admin, clusters []string, moving []workload, change func(*realm.Realm) error) (err error) {
+func (u *turn) move(admin *admin.Client, clusters []string, moving []workload, change func(*realm.Realm) error) (err error) {
 	u.unsettles(timeStood)
 	if slices.ContainsFunc(moving, func(w workload) bool { return w.proves != nil }) {
 		u.unsettles(newHistory)
@@ -123,7 +124,7 @@ func followClasses(def *realm.Realm) {
 
 // resumeMoved resumes a cluster. A rehearsal counts only faults that succeed, and its stores move slowly, one after the other.
 // So it repeats the command once while they are copied, as the error advises.
-func (u *turn) resumeMoved(admin *client.Admin, cluster string) error {
+func (u *turn) resumeMoved(admin *admin.Client, cluster string) error {
 	err := admin.ResumeCluster(u.call(), cluster)
 	if u.rehearsal && errors.Is(err, client.ErrLoading) {
 		return admin.ResumeCluster(u.call(), cluster)

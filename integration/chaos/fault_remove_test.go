@@ -5,7 +5,7 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/realm"
 )
@@ -25,7 +25,7 @@ var removeServer = fault{name: "remove-server", kind: operation, do: func(u *tur
 	if n == nil {
 		return errNotNow
 	}
-	isCore := slices.ContainsFunc(core.Servers, func(s client.CoreServer) bool { return s.Name == n.Name })
+	isCore := slices.ContainsFunc(core.Servers, func(s admin.CoreServer) bool { return s.Name == n.Name })
 	if isCore && !u.rehearsal {
 		return errNotNow
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 )
 
@@ -62,7 +63,7 @@ var wanDown = fault{name: "wan-down", kind: alone, onlySites: true, do: func(u *
 		if u.lasts(8 * time.Second); len(outcome) > 0 {
 			u.violate(gateHolds, "a publish ends without site %s, with the error %v", standby.name, <-outcome)
 		}
-		if err := u.await(func(ctx context.Context) error { return failure(c.Admin().ReleaseSite(ctx, standby.name, "")) }); err != nil {
+		if err := u.await(func(ctx context.Context) error { return failure(admin.New(c).ReleaseSite(ctx, standby.name, "")) }); err != nil {
 			u.violate(progress, "the release of site %s fails: %v", standby.name, err)
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -183,7 +184,7 @@ func (u *turn) account(g *ledger, consumed map[message.ID]bool) error {
 			return err
 		}
 		exported = nil
-		report, err := u.admin.LostMessages(ctx, client.LostQuery{Cluster: "main", Store: g.store}, func(l *client.LostMessage) error {
+		report, err := u.admin.LostMessages(ctx, admin.LostQuery{Cluster: "main", Store: g.store}, func(l *client.LostMessage) error {
 			exported = append(exported, stored{id: l.ID, body: string(l.Message.Body)})
 			return nil
 		})

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/realm"
 )
@@ -56,7 +57,7 @@ func (r *run) status(ctx context.Context) (*client.Status, error) {
 
 func works(svc client.ServiceStatus) bool { return svc.State == "leader" || svc.State == "follower" }
 
-func votes(c client.CoreServer) bool { return c.State == "leader" || c.State == "follower" }
+func votes(c admin.CoreServer) bool { return c.State == "leader" || c.State == "follower" }
 
 // progressFromNow returns a check that passes when every role has made a step. With links, each pair of the
 // workloads' links must also have forwarded a message.
@@ -137,7 +138,7 @@ func (r *run) healthy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if core.Changing || slices.ContainsFunc(core.Servers, func(c client.CoreServer) bool { return !votes(c) }) {
+	if core.Changing || slices.ContainsFunc(core.Servers, func(c admin.CoreServer) bool { return !votes(c) }) {
 		return fmt.Errorf("the core servers are %+v", *core)
 	}
 	if err := editRealm(ctx, r.admin, func(def *realm.Realm) error { return cmp.Or(r.follows(s, def), liftLimits(def)) }); err != nil {

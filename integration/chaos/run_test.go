@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 )
 
@@ -33,7 +34,7 @@ type run struct {
 	spared   *harness.Node // no fault ends its process; nil outside a rehearsal
 	opened   time.Time     // when all servers had started
 	security *security     // nil: no TLS, no permissions
-	admin    *client.Admin
+	admin    *admin.Client
 	last     atomic.Pointer[client.Status] // the newest one in which the leaders have answered
 
 	checks  []checks
@@ -134,7 +135,7 @@ func open(t *testing.T, o options) *run {
 	r.fleet.Tolerate("may have forgotten", "input/output error", "no space left on device")
 	r.startServers(r.fleet, cmp.Or(o.old, o.back, o.program), "")
 	r.opened = time.Now()
-	r.admin = r.connect(r.fleet).Admin()
+	r.admin = admin.New(r.connect(r.fleet))
 	r.witness = r.ledger("witness")
 	ctx, cancel := context.WithTimeout(r.ctx, r.patience)
 	defer cancel()

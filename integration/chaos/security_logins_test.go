@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/passwords"
 )
 
@@ -20,7 +20,7 @@ func (r *run) moveLogin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return r.admin.ImportUser(ctx, client.UserHash{Name: "app", Hash: digest.Wrap()})
+	return r.admin.ImportUser(ctx, admin.UserHash{Name: "app", Hash: digest.Wrap()})
 }
 
 // doorSecret returns the password or the token for the door of a server. One door keeps the tokens under test.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
@@ -156,7 +157,7 @@ func (d *deposits) purge(l *life) error {
 	for _, m := range list {
 		d.release(m.body)
 	}
-	return except(failure(l.c.Admin().PurgeStore(l.ctx, d.store, list[len(list)-1].id)), client.ErrSuspended)
+	return except(failure(admin.New(l.c).PurgeStore(l.ctx, d.store, list[len(list)-1].id)), client.ErrSuspended)
 }
 
 // judge checks that each confirmed message is in one of the places, unless a client has released it.
@@ -175,7 +176,7 @@ func (d *deposits) judge(a *audit, places ...[]stored) {
 
 // builtinLetters returns the letters from a store in all built-in stores. Each cluster and class that it has been in has one.
 func (a *audit) builtinLetters(from string) (list []stored) {
-	def, _, err := newest(a.ctx, a.c.Admin())
+	def, _, err := newest(a.ctx, admin.New(a.c))
 	if err != nil {
 		a.err = cmp.Or(a.err, err)
 		return nil

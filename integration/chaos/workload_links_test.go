@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -113,7 +114,7 @@ func (n *network) publish(l *life) (err error) {
 // read publishes a last message to each store. It returns the other messages of the stores when each has all last ones.
 // So the links have done their work, and those of a restored source have not taken new ids for old ones.
 func (n *network) read(a *audit) map[string][]stored {
-	a.err = cmp.Or(a.err, editRealm(a.ctx, a.c.Admin(), liftLimits)) // a backup may have them
+	a.err = cmp.Or(a.err, editRealm(a.ctx, admin.New(a.c), liftLimits)) // a backup may have them
 	const last = "last"
 	for _, g := range n.ledgers {
 		_, err := a.c.Tx().Publish(g.store, (&message.Message{Key: last, Body: []byte(g.store)}).SetBool("crosses", true)).Commit(a.ctx)

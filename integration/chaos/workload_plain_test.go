@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -69,7 +70,7 @@ func publishBursts(l *life, g *ledger) error {
 			err = cmp.Or(err, g.end(sent[i], receipt.ID, failed))
 		}
 		if err == nil && l.breaks(noLoss) {
-			_, err = l.c.Admin().PurgeStore(l.ctx, g.store, 0)
+			_, err = admin.New(l.c).PurgeStore(l.ctx, g.store, 0)
 		} else if err == nil && l.breaks(storedOnce) {
 			err = g.publish(l, p, sent[0])
 		} else if err == nil {

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -79,11 +80,11 @@ func avoidBad(l *life, g *ledger, done *guarded[map[string]bool]) error {
 
 // purgeBad browses the durable, and deletes the bad messages that it sees.
 func purgeBad(l *life, g *ledger, deleted *guarded[map[message.ID]time.Time]) error {
-	options := []client.BrowseOption{client.OfDurable("work"), client.Limit(client.MaxPurged)}
+	options := []client.BrowseOption{client.OfDurable("work"), client.Limit(admin.MaxPurged)}
 	if l.rng.IntN(2) == 0 {
 		options = append(options, client.Free())
 	}
-	var which client.Selection
+	var which admin.Selection
 	for m, err := range l.c.Browse(l.ctx, "purged", options...) {
 		if err != nil {
 			return except(err, client.ErrEpochChanged)
@@ -97,7 +98,7 @@ func purgeBad(l *life, g *ledger, deleted *guarded[map[message.ID]time.Time]) er
 		}
 	}
 	if len(which.IDs) > 0 {
-		if _, err := l.c.Admin().PurgeMessages(l.ctx, "purged", "work", which); err != nil {
+		if _, err := admin.New(l.c).PurgeMessages(l.ctx, "purged", "work", which); err != nil {
 			return except(err, client.ErrEpochChanged)
 		}
 		l.count("purges")

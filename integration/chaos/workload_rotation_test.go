@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm/catalog"
 )
@@ -52,7 +53,7 @@ var rotation = workload{
 
 // rotate gives the user a password, and then rotates it. It begins anew after any failure, because the outcome may be unknown.
 func rotate(l *life, password *atomic.Pointer[string]) error {
-	admin, next := l.c.Admin(), "password of "+l.name
+	admin, next := admin.New(l.c), "password of "+l.name
 	err := admin.ChangePassword(l.ctx, rotatedUser, next)
 	if is(err, client.ErrInvalidArgument) {
 		_, err = admin.AddUser(l.ctx, rotatedUser, next)

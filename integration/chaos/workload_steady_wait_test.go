@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -83,7 +84,7 @@ func passStuckKey() func(*life) error {
 				}
 			}
 			if err == nil {
-				_, err = l.c.Admin().PurgeStore(l.ctx, "stuck", 0)
+				_, err = admin.New(l.c).PurgeStore(l.ctx, "stuck", 0)
 			}
 		}
 		return err

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -235,7 +236,7 @@ func (w witness) publishEvents(t *testing.T) (eighth time.Time) {
 		}
 		return err
 	})
-	_, err := w.c.Admin().PurgeStoreMessages(t.Context(), "events", client.Selection{IDs: []message.ID{7}})
+	_, err := admin.New(w.c).PurgeStoreMessages(t.Context(), "events", admin.Selection{IDs: []message.ID{7}})
 	must(t, err)
 	for s, err := range w.c.Browse(t.Context(), "events", client.FromID(8), client.Limit(1)) {
 		must(t, err)

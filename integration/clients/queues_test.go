@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // The scenarios of the promises for work queues.
@@ -165,7 +166,7 @@ func discard(s *stage) {
 func purge(s *stage) {
 	first := beginOne(s, s.common, order{Lease: forever})
 	s.publish("b1")
-	_, err := s.client.Admin().PurgeDurable(s.ctx, jobsEndpoint, s.durables[0], 0)
+	_, err := admin.New(s.client).PurgeDurable(s.ctx, jobsEndpoint, s.durables[0], 0)
 	s.must(err)
 	s.do(first, doFail)
 	s.finish()

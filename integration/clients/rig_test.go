@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 )
 
@@ -311,7 +312,7 @@ func (r *rig) leader() (n *harness.Node) {
 func (r *rig) moveLeader() func() {
 	next := r.fleet.Other(r.leader())
 	harness.Await(r.t, patience, "the move of the leader", func(ctx context.Context) error {
-		_, err := r.client.Admin().LeadCluster(ctx, "main", next.Name)
+		_, err := admin.New(r.client).LeadCluster(ctx, "main", next.Name)
 		return err
 	})
 	return func() {}
@@ -333,11 +334,11 @@ func (r *rig) killLeader() func() {
 }
 
 func (r *rig) suspend() func() {
-	_, err := r.client.Admin().SuspendCluster(r.bounded(), "main")
+	_, err := admin.New(r.client).SuspendCluster(r.bounded(), "main")
 	must(r.t, err)
 	return func() {
 		harness.Pause(r.clientTimeout() + time.Second)
-		must(r.t, r.client.Admin().ResumeCluster(r.bounded(), "main"))
+		must(r.t, admin.New(r.client).ResumeCluster(r.bounded(), "main"))
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -45,7 +46,7 @@ func TestRotation(t *testing.T) {
 	f.ServeAMQP()
 	f.StartAll()
 	for _, user := range []string{"admin", "shop"} {
-		_, err := f.Client().Admin().AddUser(t.Context(), user, first)
+		_, err := admin.New(f.Client()).AddUser(t.Context(), user, first)
 		must(t, err)
 	}
 	f.Apply(rotationRealm)

@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/message"
@@ -136,7 +137,7 @@ func startSecured(t *testing.T) map[string]any {
 
 	const password = "a password: with ü"
 	login := newIssuer(t)
-	admin := f.Client(client.WithTLSFiles(ca, cert, key)).Admin()
+	admin := admin.New(f.Client(client.WithTLSFiles(ca, cert, key)))
 	_, err = admin.ApplyRealm(t.Context(), fmt.Appendf(nil, `
 realm: secured
 clusters: [{name: main, stores: [{name: default, endpoint: true}]}]

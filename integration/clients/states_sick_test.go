@@ -15,6 +15,7 @@ import (
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testnet"
@@ -33,7 +34,7 @@ const (
 // hangLeader lets the disk of the first server hang while that server leads.
 func (s *scene) hangLeader(what faulty.Hang) {
 	s.await("s1 to lead the idle cluster", func(ctx context.Context) error {
-		_, err := s.client.Admin().LeadCluster(ctx, "idle", "idle-1")
+		_, err := admin.New(s.client).LeadCluster(ctx, "idle", "idle-1")
 		return err
 	})
 	s.lead("s1")
@@ -48,9 +49,9 @@ func (s *scene) cutLeader() {
 
 // checkOperator expects that the status names the cause, and that a backup is possible. The client asks the sick server first.
 func (s *scene) checkOperator(cause string) {
-	admin := s.connect().Admin()
+	operator := admin.New(s.connect())
 	s.await("the status", func(ctx context.Context) error {
-		status, err := admin.Status(ctx)
+		status, err := operator.Status(ctx)
 		if err != nil {
 			return err
 		}
@@ -63,7 +64,7 @@ func (s *scene) checkOperator(cause string) {
 		return harness.HasProblem(status, cause)
 	})
 	s.await("a saved state", func(ctx context.Context) error {
-		_, err := admin.SaveCluster(ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }})
+		_, err := operator.SaveCluster(ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }})
 		return err
 	})
 }
@@ -75,7 +76,7 @@ func (s *scene) saveMeanwhile() (wait func()) {
 	go func() {
 		ctx, cancel := context.WithTimeout(s.t.Context(), patience)
 		defer cancel()
-		_, err := s.client.Admin().SaveCluster(ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }})
+		_, err := admin.New(s.client).SaveCluster(ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { return io.Discard, nil }})
 		took = time.Since(began)
 		ended <- err
 	}()

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testnet"
@@ -272,22 +273,22 @@ func (s *scene) define(limit string) {
 
 func (s *scene) lead(service string) {
 	s.await(service+" to lead", func(ctx context.Context) error {
-		_, err := s.client.Admin().LeadCluster(ctx, "main", service)
+		_, err := admin.New(s.client).LeadCluster(ctx, "main", service)
 		return err
 	})
 }
 
 func (s *scene) setReadOnly(on bool) {
-	_, err := s.client.Admin().SetReadOnly(s.t.Context(), "main", "", on)
+	_, err := admin.New(s.client).SetReadOnly(s.t.Context(), "main", "", on)
 	must(s.t, err)
 }
 
 func (s *scene) suspend() {
-	_, err := s.client.Admin().SuspendCluster(s.t.Context(), "main")
+	_, err := admin.New(s.client).SuspendCluster(s.t.Context(), "main")
 	must(s.t, err)
 }
 
-func (s *scene) resume() { must(s.t, s.client.Admin().ResumeCluster(s.t.Context(), "main")) }
+func (s *scene) resume() { must(s.t, admin.New(s.client).ResumeCluster(s.t.Context(), "main")) }
 
 func (s *scene) restart(servers ...int) {
 	for _, i := range servers {

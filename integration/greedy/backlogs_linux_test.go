@@ -10,6 +10,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	perdure "github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/message"
 )
@@ -109,7 +110,7 @@ func drainByTransactions(r *backlogRun, messages int) {
 }
 
 func purgeStore(r *backlogRun) {
-	_, err := r.client.Admin().PurgeStore(r.ctx, "backlog", 0)
+	_, err := admin.New(r.client).PurgeStore(r.ctx, "backlog", 0)
 	r.check(err)
 }
 
@@ -177,12 +178,12 @@ func drainExchange(r *backlogRun, messages int) {
 		r.check(err)
 		last = m.ID()
 	}
-	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, last)
+	_, err := admin.New(r.client).PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, last)
 	r.check(err)
 }
 
 func purgeExchange(r *backlogRun) {
-	_, err := r.client.Admin().PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, 0)
+	_, err := admin.New(r.client).PurgeDurable(r.ctx, "amqp", deadletter.DelayedName, 0)
 	r.check(err)
 }
 

@@ -23,6 +23,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	perdure "github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/message"
 )
@@ -104,11 +105,11 @@ var bodyCalls = []bodyCall{
 	{name: "data requestTo", before: (*bodiesRun).replyInGo, do: data("POST /v1/subjects/asks.a/requests", oneRequest)},
 	{name: "data reply", before: (*bodiesRun).askAll, do: replyOverHTTP},
 
-	{name: "admin browse", before: (*bodiesRun).news, do: admin("GET /endpoints/news/messages?max_body=1048576", "")},
-	{name: "admin listDeadLetters", do: admin("GET /stores/letters/dead-letters?max_body=1048576", "")},
-	{name: "admin browseAMQPQueue", before: (*bodiesRun).fanOut, do: admin("GET /amqp/messages?max_body=1048576&queue=qCALLER", "")},
-	{name: "admin publish", do: admin("POST /endpoints/sink/messages", oneMessage), tooLarge: true},
-	{name: "admin publishAMQP", do: admin("POST /amqp/publish", `{"routing_key":"none","body":"BODY"}`), tooLarge: true},
+	{name: "admin browse", before: (*bodiesRun).news, do: operator("GET /endpoints/news/messages?max_body=1048576", "")},
+	{name: "admin listDeadLetters", do: operator("GET /stores/letters/dead-letters?max_body=1048576", "")},
+	{name: "admin browseAMQPQueue", before: (*bodiesRun).fanOut, do: operator("GET /amqp/messages?max_body=1048576&queue=qCALLER", "")},
+	{name: "admin publish", do: operator("POST /endpoints/sink/messages", oneMessage), tooLarge: true},
+	{name: "admin publishAMQP", do: operator("POST /amqp/publish", `{"routing_key":"none","body":"BODY"}`), tooLarge: true},
 
 	{name: "management get", before: (*bodiesRun).fanOut, do: manage("POST /queues/%2F/qCALLER/get", `{"count":1,"ackmode":"ack_requeue_false"}`)},
 	{name: "management publish", do: manage("POST /exchanges/%2F/amq.direct/publish", `{"routing_key":"none","payload":"BODY","properties":{}}`)},
@@ -144,13 +145,13 @@ func (r *bodiesRun) store() {
 
 // news leaves one message for each caller's durable.
 func (r *bodiesRun) news() {
-	_, err := r.client.Admin().PurgeStore(r.ctx, "news", 0)
+	_, err := admin.New(r.client).PurgeStore(r.ctx, "news", 0)
 	r.check(errors.Join(err, publishInGo(r.cappedFleet, r.body)))
 }
 
 // newsInOneEntry leaves a small message for each caller's durable. A transaction has put it into one log entry with the large body.
 func (r *bodiesRun) newsInOneEntry() {
-	_, err := r.client.Admin().PurgeStore(r.ctx, "news", 0)
+	_, err := admin.New(r.client).PurgeStore(r.ctx, "news", 0)
 	r.check(err)
 	_, err = r.client.Tx().Publish("sink", &message.Message{Body: r.body}).Publish("news", &message.Message{Body: r.body[:smallPart]}).Commit(r.ctx)
 	r.check(err)
@@ -178,7 +179,7 @@ func (r *bodiesRun) end() {
 		f()
 	}
 	r.after = nil
-	_, err := r.client.Admin().PurgeStore(r.ctx, "asks", 0)
+	_, err := admin.New(r.client).PurgeStore(r.ctx, "asks", 0)
 	r.check(err)
 }
 
@@ -425,7 +426,7 @@ func data(call, body string) func(*bodiesRun, *harness.Node, int) error {
 	return overHTTP((*harness.Node).URL, call, body)
 }
 
-func admin(call, body string) func(*bodiesRun, *harness.Node, int) error {
+func operator(call, body string) func(*bodiesRun, *harness.Node, int) error {
 	return overHTTP(func(n *harness.Node) string { return "http://" + n.Ops + "/api/v1" }, call, body)
 }
 

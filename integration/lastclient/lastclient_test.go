@@ -127,6 +127,7 @@ func build(t *testing.T) map[string]releasedTest {
 	if err != nil {
 		t.Fatal(err)
 	}
+	moved := exportedNames(t, filepath.Join(root, "client", "admin"))
 	replace, dirs := map[string]string{}, map[string]bool{}
 	for _, file := range testFiles(t, root) {
 		replace[filepath.Join(root, file)] = "" // hides it
@@ -138,7 +139,7 @@ func build(t *testing.T) map[string]releasedTest {
 			t.Fatal(err)
 		}
 		if strings.HasSuffix(head.Name.Name, "_test") {
-			replace[filepath.Join(root, file)], dirs[filepath.Dir(file)] = adapted(t, released, withdrawn[file]), true
+			replace[filepath.Join(root, file)], dirs[filepath.Dir(file)] = adapted(t, released, withdrawn[file], moved), true
 		}
 	}
 	work := t.TempDir()
@@ -162,7 +163,7 @@ func build(t *testing.T) map[string]releasedTest {
 }
 
 // adapted returns the path of a respelled copy of a file. The copy lacks the function, unless that is "".
-func adapted(t *testing.T, file, function string) string {
+func adapted(t *testing.T, file, function string, moved map[string]bool) string {
 	saved, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -176,6 +177,7 @@ func adapted(t *testing.T, file, function string) string {
 		}
 		text = before + after
 	}
+	text = withAdminPackage(t, text, moved)
 	path := filepath.Join(t.TempDir(), filepath.Base(file))
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
 		t.Fatal(err)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/certs"
@@ -111,7 +112,7 @@ endpoints:
 func (s *shop) troubleLink(p *prometheus) {
 	const pair = `link="up", from="branch", to="hub"`
 	readOnly := func(on bool) {
-		_, err := s.client.Admin().SetReadOnly(s.ctx, "main", "hub", on)
+		_, err := admin.New(s.client).SetReadOnly(s.ctx, "main", "hub", on)
 		s.must(err)
 	}
 	publish := func() { s.publish("branch", 1) }
@@ -210,7 +211,7 @@ func troubleLoneServer(t *testing.T, p *prometheus, f *harness.Fleet) {
 
 func (s *shop) troubleClusters(p *prometheus) {
 	const main = `cluster="main"`
-	admin := s.client.Admin()
+	admin := admin.New(s.client)
 	_, err := admin.SuspendCluster(s.ctx, "main")
 	s.must(err)
 	p.fires("PerdureClusterSuspended", main, nil)
@@ -255,7 +256,7 @@ clusters:
 	p.until(`perdure_standby_unprotected == 0 and perdure_standby_waiting == 0`, nil)
 	f.Node("s2").Kill()
 	p.fires("PerdureWaitsForStandbySite", main, nil)
-	_, err := s.client.Admin().ReleaseSite(s.ctx, "west", "")
+	_, err := admin.New(s.client).ReleaseSite(s.ctx, "west", "")
 	s.must(err)
 	p.fires("PerdureClusterUnprotected", main, nil)
 	s.publish("orders", 1)

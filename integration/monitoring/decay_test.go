@@ -5,6 +5,7 @@ package monitoring
 import (
 	"slices"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/bitrot"
 	"github.com/perdure/perdure/integration/harness"
 )
@@ -20,14 +21,14 @@ func (s *shop) troubleData(p *prometheus) {
 			newest := slices.MaxFunc(records, func(a, b bitrot.Record) int { return int(a.Index) - int(b.Index) })
 			s.must(newest.Flip(bitrot.Header))
 		}
-		_, err := s.client.Admin().VerifyCluster(s.ctx, "main", nil)
+		_, err := admin.New(s.client).VerifyCluster(s.ctx, "main", nil)
 		s.must(err)
 	}
 	damage(s.Nodes[0])
 	p.fires("PerdureDataRepaired", `server="s1"`, nil)
 	damage(s.Nodes...)
 	p.fires("PerdureDataDamaged", `cluster="main"`, nil)
-	_, err := s.client.Admin().PurgeStore(s.ctx, "orders", 0)
+	_, err := admin.New(s.client).PurgeStore(s.ctx, "orders", 0)
 	s.must(err)
 	p.ends("PerdureDataDamaged")
 }

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/server/metrics"
@@ -57,7 +58,7 @@ func TestMetricsCountWhatHappens(t *testing.T) {
 	// The next leader must not count again what the first one has counted.
 	first := s.Leader("main")
 	next := s.Other(first)
-	_, err := s.client.Admin().LeadCluster(s.ctx, "main", "main-"+next.Name[1:])
+	_, err := admin.New(s.client).LeadCluster(s.ctx, "main", "main-"+next.Name[1:])
 	s.must(err)
 	s.publish("orders", 5)
 	s.expect(map[string]float64{`store_published_messages_total store="orders"`: 35, `store_acknowledged_messages_total`: 29, `store_backlog_messages store="orders"`: 5})
@@ -157,7 +158,7 @@ func TestSeriesStayBounded(t *testing.T) {
 	})
 
 	// Statistics list the busiest durables, however young they are.
-	_, err := s.client.Admin().PurgeStore(s.ctx, "orders", 0)
+	_, err := admin.New(s.client).PurgeStore(s.ctx, "orders", 0)
 	s.must(err)
 	_, err = s.client.Admin().EnsureDurable(s.ctx, "orders", "youngest")
 	s.must(err)

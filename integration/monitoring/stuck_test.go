@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
 	"github.com/perdure/perdure/message"
@@ -67,7 +68,7 @@ func TestStuckKeyIsNamed(t *testing.T) {
 		}
 		return nil
 	})
-	_, err = s.client.Admin().PurgeStore(s.ctx, "orders", 0)
+	_, err = admin.New(s.client).PurgeStore(s.ctx, "orders", 0)
 	s.must(err)
 	s.expect(map[string]float64{`durable_stuck_keys`: 0})
 }

@@ -19,6 +19,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/fleet"
 	"github.com/perdure/perdure/internal/testtier"
@@ -93,7 +94,7 @@ func killDuringSetup(t *testing.T, program string, random *rand.Rand) {
 	if !must(ch.PublishWithDeferredConfirm("events", "", false, false, amqp.Publishing{Body: []byte("one pizza")})).Wait() {
 		t.Fatal("the message was refused")
 	}
-	check(c.Admin().ChangePassword(ctx, "admin", laterPassword))
+	check(admin.New(c).ChangePassword(ctx, "admin", laterPassword))
 
 	restart(f, f.Nodes)
 	for _, n := range f.Nodes {
@@ -104,7 +105,7 @@ func killDuringSetup(t *testing.T, program string, random *rand.Rand) {
 	})
 	c = connect(t, first.Client, asAdmin(laterPassword), client.WithProxy(client.ProxyAlways))
 	expectQueues(t, c, queues-1)
-	if revision := must(c.Admin().GetRealm(ctx, 0)).Revision; revision != 1 {
+	if revision := must(admin.New(c).GetRealm(ctx, 0)).Revision; revision != 1 {
 		t.Errorf("the realm has revision %d", revision)
 	}
 	ch = channel(t, must(net.Dial("tcp", first.AMQP)))

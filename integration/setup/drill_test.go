@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/harness"
 )
 
@@ -39,8 +40,8 @@ func TestRestoresUnderRunningPrograms(t *testing.T) {
 		n.Flags = []string{"--setup-user", "admin", "--setup-password-file", file(t, firstPassword), "--setup-realm", file(t, drillRealm), "--backup-to", series}
 	}
 	f.StartAll()
-	admin := f.Client(asAdmin(firstPassword))
-	must(admin.Admin().AddUser(t.Context(), "shop", laterPassword))
+	operator := f.Client(asAdmin(firstPassword))
+	must(admin.New(operator).AddUser(t.Context(), "shop", laterPassword))
 
 	p, shop := newPrograms(t), f.Client(client.WithCredentials(client.Password("shop", laterPassword)))
 	p.repeat("go", p.inGo(shop, "go"))
@@ -83,7 +84,7 @@ func TestRestoresUnderRunningPrograms(t *testing.T) {
 		now := p.ledger()
 		for name, store := range map[string]string{"go": "go", "http": "http", "declares": "amqp", "publishes": "amqp"} {
 			want[name] = append(want[name], saved[name][len(since[name]):]...)
-			missing := lacking(bodiesIn(t.Context(), admin, store), slices.Concat(want[name], now[name][len(lost[name]):]))
+			missing := lacking(bodiesIn(t.Context(), operator, store), slices.Concat(want[name], now[name][len(lost[name]):]))
 			if missing != "" {
 				t.Fatalf("after restore %d, %s is missing", round+1, missing)
 			}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/testnet"
 )
@@ -42,7 +43,7 @@ func TestAGrowthNeedsAttentionUntilItsLastStep(t *testing.T) {
 			}
 		}
 		setCore := func(names string) {
-			must(c.Admin().ChangeCoreServers(ctx, strings.Split(names, ",")))
+			must(admin.New(c).ChangeCoreServers(ctx, strings.Split(names, ",")))
 			<-time.After(5 * time.Second) // all servers have the new view
 		}
 		run(1, 3)

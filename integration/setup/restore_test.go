@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
@@ -31,13 +32,13 @@ func TestRestoreKeepsADeletedPasswordOnlyForItsLogin(t *testing.T) {
 			return r.start().connect(0, append(login, client.WithTLS(authority.Trusted(authority.Issue("admin"))))...)
 		}
 		lost := start()
-		check(lost.Admin().RemoveUser(ctx, "admin"))
+		check(admin.New(lost).RemoveUser(ctx, "admin"))
 		b := backUp(t, lost)
 		for kept, c := range []*client.Client{start(), start(asAdmin(firstPassword))} {
 			var told string
 			must(b.Restore(ctx, c, backup.WithNotices(func(text string) { told += text + "\n" })))
 			expect(t, told, "replaces the setup")
-			if users := must(c.Admin().ExportUsers(ctx)); len(users) != kept || strings.Count(told, `user "admin"`) != kept {
+			if users := must(admin.New(c).ExportUsers(ctx)); len(users) != kept || strings.Count(told, `user "admin"`) != kept {
 				t.Errorf("%d passwords, want %d; the restore said:\n%s", len(users), kept, told)
 			}
 		}
@@ -63,7 +64,7 @@ func TestRefusedRestoreSaysHowToContinue(t *testing.T) {
 		}
 
 		c = start("")
-		must(c.Admin().LockRealm(ctx, "an editor", 20*time.Second, false))
+		must(admin.New(c).LockRealm(ctx, "an editor", 20*time.Second, false))
 		_, err = b.Restore(ctx, c)
 		expect(t, err, "perdure cluster resume")
 		<-time.After(30 * time.Second)

@@ -20,6 +20,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/embedded"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/testnet"
@@ -68,7 +69,7 @@ func brokerFile(t *testing.T) string {
 // expectQueues checks that the realm has the policy of brokerFile, and n of its queues with their bindings.
 func expectQueues(t *testing.T, c *client.Client, n int) {
 	t.Helper()
-	r := must(realm.Parse("the realm", must(c.Admin().GetRealm(t.Context(), 0)).Document))
+	r := must(realm.Parse("the realm", must(admin.New(c).GetRealm(t.Context(), 0)).Document))
 	if got := must(amqptool.Export(t.Context(), c, r, "")); len(got.Queues) != n || len(got.Bindings) != n || len(got.Policies) != 1 {
 		t.Fatalf("%d queues, %d bindings and %d policies; want %d queues", len(got.Queues), len(got.Bindings), len(got.Policies), n)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
@@ -107,7 +108,7 @@ func TestRestartedAndEmptyServersKeepLaterChanges(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 3).start()
 		r.deleteQueue(0)
-		check(r.connect(0, asAdmin(firstPassword)).Admin().ChangePassword(t.Context(), "admin", laterPassword))
+		check(admin.New(r.connect(0, asAdmin(firstPassword))).ChangePassword(t.Context(), "admin", laterPassword))
 		for _, s := range r.servers {
 			check(s.Close(t.Context()))
 		}
@@ -127,7 +128,7 @@ func TestRestoreReplacesOnlyAnUnusedSetup(t *testing.T) {
 		c := lost.start().connect(0, asAdmin(firstPassword))
 		lost.deleteQueue(0)
 		must(c.Tx().Publish("orders", &message.Message{Body: []byte("one pizza")}).Commit(ctx))
-		check(c.Admin().RemoveUser(ctx, "clerk"))
+		check(admin.New(c).RemoveUser(ctx, "clerk"))
 		must(backup.Create(ctx, c, dir))
 		restore := func(r *rig, password string) error {
 			_, err := must(backup.Read(dir)).Restore(ctx, r.connect(0, asAdmin(password)))
@@ -147,7 +148,7 @@ func TestRestoreReplacesOnlyAnUnusedSetup(t *testing.T) {
 			check(r.servers[0].Close(ctx))
 			c = r.start().connect(0, asAdmin(firstPassword))
 			expectQueues(t, c, queues-1)
-			if held, users := must(c.Admin().Store(ctx, "orders")).Messages, must(c.Admin().ExportUsers(ctx)); held != 1 || len(users) != 1 {
+			if held, users := must(c.Admin().Store(ctx, "orders")).Messages, must(admin.New(c).ExportUsers(ctx)); held != 1 || len(users) != 1 {
 				t.Errorf("%d messages and %d passwords", held, len(users))
 			}
 		}
@@ -184,7 +185,7 @@ func TestListedNetworksLogInAtEveryPortUnderAnyName(t *testing.T) {
 				expect(t, answer(moved.Get("http://broker/api/v1/users")), "without TLS")
 			}
 
-			admin := r.connect(0, asAdmin("password"), client.WithDialer(r.network.Host("test").From(netip.MustParseAddr(listed)).Dial)).Admin()
+			admin := admin.New(r.connect(0, asAdmin("password"), client.WithDialer(r.network.Host("test").From(netip.MustParseAddr(listed)).Dial)))
 			must(admin.Users(t.Context()))
 			_, err := admin.ExportUsers(t.Context())
 			expect(t, err, "only sent over TLS")
@@ -294,7 +295,7 @@ func TestFirstUserMayBeTheOnlyOneWhoChangesTheRealm(t *testing.T) {
 			c.SetupRealm, c.SetupUser, c.SetupPasswordFile = file(t, text), "", ""
 			expect(t, nobody.open(0), "nobody could change the realm")
 			r.configs[0].SetupRealm, r.configs[0].SetupDefinitions = c.SetupRealm, ""
-			stored := must(r.start().connect(0, asAdmin(firstPassword)).Admin().GetRealm(t.Context(), 0))
+			stored := must(admin.New(r.start().connect(0, asAdmin(firstPassword))).GetRealm(t.Context(), 0))
 			for _, want := range []string{"# ours", "app", "write-realm"} {
 				expect(t, string(stored.Document), want)
 			}

@@ -14,6 +14,7 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
@@ -50,7 +51,7 @@ func (r *rig) beginsEmpty() {
 	r.t.Helper()
 	ctx, c := r.t.Context(), r.connect(0, asAdmin(firstPassword))
 	expect(r.t, must(c.Admin().Status(ctx)).Problems, ", run perdure realm edit, and delete the last line")
-	document := bytes.TrimSpace(must(c.Admin().GetRealm(ctx, 0)).Document)
+	document := bytes.TrimSpace(must(admin.New(c).GetRealm(ctx, 0)).Document)
 	must(c.Admin().ApplyRealm(ctx, document[:bytes.LastIndexByte(document, '\n')], "edited"))
 	must(c.Publish(ctx, "default", &message.Message{}))
 }
@@ -68,7 +69,7 @@ func TestASetupThatFindsBackupsServesNoProgram(t *testing.T) {
 		r.configs[0].BackupTo = ""
 		r.start().refusesPrograms()
 		c := r.connect(0, asAdmin(firstPassword))
-		definition := must(realm.Parse("the realm", must(c.Admin().GetRealm(ctx, 0)).Document))
+		definition := must(realm.Parse("the realm", must(admin.New(c).GetRealm(ctx, 0)).Document))
 		if exported := must(amqptool.Export(ctx, c, definition, "")); len(exported.Queues) != queues {
 			t.Errorf("the export has %d queues", len(exported.Queues))
 		}
@@ -94,12 +95,12 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 			r.configs[i].Core, r.configs[i].SetupDefinitions = "s1="+r.configs[0].ListenPeer, ""
 		}
 		c := r.start().connect(0, asAdmin(firstPassword))
-		present := string(must(c.Admin().GetRealm(ctx, 0)).Document)
+		present := string(must(admin.New(c).GetRealm(ctx, 0)).Document)
 		pair := "realm: perdure\nsites: [{name: east, servers: [s1]}, {name: west, servers: [s2]}]\n" +
 			"clusters: [{name: main, sites: [east, west], standby: sync}]\n" + present[strings.Index(present, "security:"):]
 		must(c.Admin().ApplyRealm(ctx, []byte(pair), "pair.yaml"))
 		time.Sleep(5 * time.Second)
-		if !must(c.Admin().Diagnose(ctx))[0].Report.GetSetsUp() {
+		if !must(admin.New(c).Diagnose(ctx))[0].Report.GetSetsUp() {
 			t.Error("doctor does not learn of the settings of the setup")
 		}
 		check(r.servers[0].Close(ctx))
@@ -147,7 +148,7 @@ func TestAnUnfinishedRestoreShowsNoEmptyStoreAndContinues(t *testing.T) {
 		must(backup.Create(ctx, lost, dir))
 
 		c := empty()
-		must(c.Admin().ApplyRealm(ctx, must(lost.Admin().GetRealm(ctx, 0)).Document, firstrealm.Restored))
+		must(c.Admin().ApplyRealm(ctx, must(admin.New(lost).GetRealm(ctx, 0)).Document, firstrealm.Restored))
 		values, err := c.Map(ctx, "a", "values")
 		if err == nil {
 			_, err = values.Get(ctx, "tin")
@@ -158,7 +159,7 @@ func TestAnUnfinishedRestoreShowsNoEmptyStoreAndContinues(t *testing.T) {
 		}
 
 		must(must(backup.Read(dir)).Restore(ctx, c))
-		must(c.Admin().SuspendCluster(ctx, "b"))
+		must(admin.New(c).SuspendCluster(ctx, "b"))
 		must(must(c.Map(ctx, "a", "values")).Put(ctx, "lead", []byte("1")))
 		expect(t, must(must(backup.Read(dir)).Restore(ctx, c)), "[a b]")
 		expect(t, must(must(c.Map(ctx, "a", "values")).Len(ctx)), "2")

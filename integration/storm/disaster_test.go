@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/integration/internal/disaster"
 	"github.com/perdure/perdure/internal/testnet"
 )
@@ -83,9 +84,9 @@ func (m *machines) Connect(ctx context.Context, servers []string) (*client.Clien
 }
 
 // WayBack does what perdure cluster recover does.
-func (m *machines) WayBack(ctx context.Context, admin *client.Admin, cluster string, _ []string) error {
-	report, err := admin.LostMessages(ctx, client.LostQuery{Cluster: cluster}, func(l *client.LostMessage) error {
-		return failure(admin.RecoverMessages(ctx, l.Store, []*client.LostMessage{l}))
+func (m *machines) WayBack(ctx context.Context, operator *admin.Client, cluster string, _ []string) error {
+	report, err := operator.LostMessages(ctx, admin.LostQuery{Cluster: cluster}, func(l *client.LostMessage) error {
+		return failure(operator.RecoverMessages(ctx, l.Store, []*client.LostMessage{l}))
 	})
 	if err == nil && len(report.Warnings) > 0 {
 		err = errors.New(strings.Join(report.Warnings, "; "))

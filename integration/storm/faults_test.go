@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
 )
@@ -361,7 +362,7 @@ func forceQuorum(u *turn) bool {
 				return false
 			}
 			core, err := u.admin.CoreServers(ctx)
-			return err == nil && slices.ContainsFunc(core.Servers, func(c client.CoreServer) bool { return c.State == "leader" })
+			return err == nil && slices.ContainsFunc(core.Servers, func(c admin.CoreServer) bool { return c.State == "leader" })
 		})
 	}
 	for _, c := range dead {
@@ -381,7 +382,7 @@ func (u *turn) force(cluster string, servers []string, formed func(context.Conte
 		if formed(ctx) {
 			return nil
 		}
-		err := u.at(ctx, pick(u.rng, servers), func(a *client.Admin) error { return failure(a.ForceQuorum(ctx, cluster, nil, true)) })
+		err := u.at(ctx, pick(u.rng, servers), func(a *admin.Client) error { return failure(a.ForceQuorum(ctx, cluster, nil, true)) })
 		u.say("forces %q: %v", cluster, err)
 		return err
 	})
@@ -405,7 +406,7 @@ func promote(u *turn) bool {
 	u.sleep(time.Second + u.upTo(3*time.Second))
 	operate := func() {
 		u.await("site "+kept+" is promoted", func(ctx context.Context) error {
-			return u.at(ctx, pick(u.rng, sites[kept]), func(a *client.Admin) error { return failure(a.PromoteSite(ctx, kept, "storm", false)) })
+			return u.at(ctx, pick(u.rng, sites[kept]), func(a *admin.Client) error { return failure(a.PromoteSite(ctx, kept, "storm", false)) })
 		})
 		u.say("site %s is promoted", kept)
 		u.sleep(u.upTo(3 * time.Second))

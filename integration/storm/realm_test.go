@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
@@ -104,7 +105,7 @@ func (s *storm) open(dir string) bool {
 	if s.operator = s.connect("operator"); s.operator == nil {
 		return false
 	}
-	s.admin = s.operator.Admin()
+	s.admin = admin.New(s.operator)
 	return s.await("the definition is applied", func(ctx context.Context) error {
 		return failure(s.admin.ApplyRealm(ctx, s.definition(), "storm.yaml"))
 	}) && s.heals() != nil
@@ -169,12 +170,12 @@ func (s *storm) connect(host string, opts ...client.Option) (c *client.Client) {
 }
 
 // at calls one server, for a request that the client would not send there by itself.
-func (s *storm) at(ctx context.Context, server string, call func(*client.Admin) error) error {
+func (s *storm) at(ctx context.Context, server string, call func(*admin.Client) error) error {
 	c, err := client.Connect(ctx, s.node(server).config.ListenClient, client.WithDialer(s.net.Host("operator").Dial))
 	if err != nil {
 		return err
 	}
-	return errors.Join(call(c.Admin()), c.Close(ctx))
+	return errors.Join(call(admin.New(c)), c.Close(ctx))
 }
 
 // logger writes into the common log of the storm.
@@ -291,7 +292,7 @@ func (s *storm) sound(ctx context.Context) (*client.Status, error) {
 	if err != nil {
 		return nil, err
 	}
-	if core.Changing || slices.ContainsFunc(core.Servers, func(c client.CoreServer) bool { return c.State != "leader" && c.State != "follower" }) {
+	if core.Changing || slices.ContainsFunc(core.Servers, func(c admin.CoreServer) bool { return c.State != "leader" && c.State != "follower" }) {
 		return nil, fmt.Errorf("the core servers are %+v", *core)
 	}
 	return status, nil

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/internal/testtier"
 )
@@ -87,7 +88,7 @@ type storm struct {
 	net      *testnet.Network
 	nodes    []*node
 	operator *client.Client
-	admin    *client.Admin
+	admin    *admin.Client
 	ledger   *ledger
 	tokens   [resources]token
 	ahead    atomic.Int64 // of the servers' wall clocks

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -56,7 +57,7 @@ func TestPutsAreSkipped(t *testing.T) {
 	r.check(r.open("log", "a=1 b=2 c=3", byKey, log).Close(r.ctx))
 
 	r.put("d")
-	_, err = r.c.Admin().PurgeStore(r.ctx, "maps", r.keyed("d", "4"))
+	_, err = admin.New(r.c).PurgeStore(r.ctx, "maps", r.keyed("d", "4"))
 	r.check(err)
 	r.put("e")
 	_, err = r.try(byKey, log)
@@ -65,7 +66,7 @@ func TestPutsAreSkipped(t *testing.T) {
 
 func TestPutsAreSkippedAfterALoadAndARestart(t *testing.T) {
 	r := newRig(t, 1, "kept-maps")
-	admin := r.c.Admin()
+	operator := admin.New(r.c)
 	r.keyed("a", "1")
 	r.put("a")
 	r.keyed("b", "2")
@@ -73,18 +74,18 @@ func TestPutsAreSkippedAfterALoadAndARestart(t *testing.T) {
 	expect := r.watch(r.open("store", "a=1 b=2", byKey).Query(r.ctx, ""))
 	expect("begin a=1 b=2 end")
 	var state bytes.Buffer
-	_, err := admin.SaveCluster(r.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) {
+	_, err := operator.SaveCluster(r.ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) {
 		state.Reset()
 		return &state, nil
 	}})
 	r.check(err)
-	_, err = admin.SuspendCluster(r.ctx, "main")
+	_, err = operator.SuspendCluster(r.ctx, "main")
 	r.check(err)
-	_, err = admin.LoadCluster(r.ctx, "main", client.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
+	_, err = operator.LoadCluster(r.ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(state.Bytes())), nil
 	}})
 	r.check(err)
-	r.check(admin.ResumeCluster(r.ctx, "main"))
+	r.check(operator.ResumeCluster(r.ctx, "main"))
 	r.put("c")
 	r.keyed("c", "3")
 	running := r.open("store", "a=1 b=2 c=3", byKey)

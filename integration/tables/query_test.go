@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -88,7 +89,7 @@ func TestFrontEnd(t *testing.T) {
 	front := r.remote(r.serve(r.listen(), r.remote(r.serve(r.listen(), a), r.serve(r.listen(), other), r.serve(r.listen(), b))))
 	expect := r.watch(front.Query(r.ctx, ""))
 	expect("begin end")
-	r.check(r.c.Admin().PauseDurable(r.ctx, "kept", b.Status().Durable)) // so b lags
+	r.check(admin.New(r.c).PauseDurable(r.ctx, "kept", b.Status().Durable)) // so b lags
 	r.publish("a=1")
 	expect("a=1")
 	r.check(a.Close(r.ctx))

@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/tablelog"
 	"github.com/perdure/perdure/message"
 )
@@ -32,7 +33,7 @@ func TestLogThenPeerThenStore(t *testing.T) {
 	last := r.publish("c=3")
 	r.check(peer.Wait(r.ctx, last))
 	r.check(foreign.Wait(r.ctx, last))
-	_, err := r.c.Admin().PurgeStore(r.ctx, "plain", last)
+	_, err := admin.New(r.c).PurgeStore(r.ctx, "plain", last)
 	r.check(err)
 	_, err = r.try(log, client.TablePeers(wrong, patient))
 	r.fails(err, client.ErrTableGap, "log (the store does not have message 3)", `key field "v", not "k"`, "messages 1 to 3")
@@ -151,23 +152,23 @@ func TestLog(t *testing.T) {
 // After a state was loaded, neither an open table nor a log keeps the messages that it has replaced.
 func TestLoadedState(t *testing.T) {
 	r := newRig(t, 1, "kept")
-	admin, log := r.c.Admin(), client.TableLog(t.TempDir())
+	operator, log := admin.New(r.c), client.TableLog(t.TempDir())
 	r.publish("a=1")
 	expect := r.watch(r.open("store", "a=1", client.AcceptGaps()).Query(r.ctx, ""))
 	expect("begin a=1 end")
 	var state bytes.Buffer
-	_, err := admin.SaveCluster(r.ctx, "main", client.SaveRequest{Online: true, Out: func() (io.Writer, error) { state.Reset(); return &state, nil }})
+	_, err := operator.SaveCluster(r.ctx, "main", admin.SaveRequest{Online: true, Out: func() (io.Writer, error) { state.Reset(); return &state, nil }})
 	r.check(err)
 	r.publish("a=2 b=2")
 	expect("a=2 b=2")
 	r.check(r.open("store", "a=2 b=2", log).Close(r.ctx))
-	_, err = admin.SuspendCluster(r.ctx, "main")
+	_, err = operator.SuspendCluster(r.ctx, "main")
 	r.check(err)
-	_, err = admin.LoadCluster(r.ctx, "main", client.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
+	_, err = operator.LoadCluster(r.ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(state.Bytes())), nil
 	}})
 	r.check(err)
-	r.check(admin.ResumeCluster(r.ctx, "main"))
+	r.check(operator.ResumeCluster(r.ctx, "main"))
 	expect("begin a=1 end")
 	r.publish("c=3")
 	expect("c=3")

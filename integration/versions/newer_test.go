@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/store"
@@ -137,7 +138,7 @@ func TestStatesOfLaterVersion(t *testing.T) {
 	run(t, *newProgram, f, "restore", g.dir, "--check")
 	wantBodies(t, run(t, *newProgram, f, "state", "export", known), "one")
 	for _, file := range []string{unknown, known} {
-		_, err := f.Client().Admin().LoadCluster(within(t, time.Minute), "main", client.LoadRequest{Open: func() (io.ReadCloser, error) { return os.Open(file) }})
+		_, err := admin.New(f.Client()).LoadCluster(within(t, time.Minute), "main", admin.LoadRequest{Open: func() (io.ReadCloser, error) { return os.Open(file) }})
 		if !errors.Is(err, client.ErrStateNewer) || !strings.Contains(err.Error(), upgradeAdvice+" on the servers") {
 			t.Errorf("the server's load: %v", err)
 		}

@@ -23,6 +23,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
@@ -201,11 +202,11 @@ func unsubscribeByID(h *host, o object) error {
 }
 
 func purgeByID(h *host, o object) error {
-	all := client.Selection{IDs: h.allIDs(o)}
+	all := admin.Selection{IDs: h.allIDs(o)}
 	if o.durable == "" {
-		return errorOf(h.client.Admin().PurgeStoreMessages(h.ctx, o.store, all))
+		return errorOf(admin.New(h.client).PurgeStoreMessages(h.ctx, o.store, all))
 	}
-	return errorOf(h.client.Admin().PurgeMessages(h.ctx, o.store, o.durable, all))
+	return errorOf(admin.New(h.client).PurgeMessages(h.ctx, o.store, o.durable, all))
 }
 
 func redrive(h *host, o object) error {
@@ -244,9 +245,9 @@ func deleteQueue(h *host, o object) error {
 func deleteTap(h *host, o object) error { return h.client.Admin().DeleteDurable(h.ctx, o.store, "tap") }
 
 func resume(h *host, o object) error {
-	return h.client.Admin().ResumeDurable(h.ctx, o.store, o.durable)
+	return admin.New(h.client).ResumeDurable(h.ctx, o.store, o.durable)
 }
 
 func allowWrites(h *host, o object) error {
-	return errorOf(h.client.Admin().SetReadOnly(h.ctx, "main", o.store, false))
+	return errorOf(admin.New(h.client).SetReadOnly(h.ctx, "main", o.store, false))
 }

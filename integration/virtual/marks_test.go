@@ -27,6 +27,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpapi"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
@@ -95,9 +96,9 @@ func TestNoAnswerHasContent(t *testing.T) {
 	h := &host{server: server{f, n, f.Client(), f.Conn(n)}, t: t, ctx: t.Context()}
 	definition += "security:\n  users:\n    - {name: root, allow: [{may: [write-realm]}, {may: [administer], clusters: ['*']}, " +
 		"{may: [publish, subscribe, browse, create-durables], endpoints: ['*']}]}\n"
-	h.must(errorOf(h.client.Admin().AddUser(h.ctx, "root", narrowPassword)))
+	h.must(errorOf(admin.New(h.client).AddUser(h.ctx, "root", narrowPassword)))
 	for name, grants := range outsiders {
-		h.must(errorOf(h.client.Admin().AddUser(h.ctx, name, narrowPassword)))
+		h.must(errorOf(admin.New(h.client).AddUser(h.ctx, name, narrowPassword)))
 		definition += fmt.Sprintf("    - {name: %s, %s}\n", name, grants)
 	}
 	f.Apply(definition)

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpapi"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testtier"
@@ -44,7 +45,7 @@ amqp: {vhosts: [{name: v, cluster: main}]}
 	maps.Copy(calls, allRoutes(t, "http://"+n.Ops, "/api/v1"))
 	maps.Copy(calls, allRoutes(t, n.URL(), "/v1"))
 	for _, user := range []string{"root", "narrow", "nobody"} {
-		h.must(errorOf(s.client.Admin().AddUser(h.ctx, user, narrowPassword)))
+		h.must(errorOf(admin.New(s.client).AddUser(h.ctx, user, narrowPassword)))
 	}
 	f.Apply(definition + `security:
   users:

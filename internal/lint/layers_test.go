@@ -78,11 +78,13 @@ var layers = []layer{
 	{"server/internal/control/placement", []string{"internal/histogram"}},
 	{"server/internal/control/watchdog/judge", nil},
 
-	{"client/internal/hook", of("internal/rest")},
-	{"client", of("internal/cause", "internal/findings",
-		"api/perdure/v1", "api/table/v1", "message", "internal/longlock", "internal/passwords", "internal/records", "internal/socket", "internal/tablelog", "internal/eventlog",
-		"client/internal/hook", "internal/lean", "internal/recycle", "internal/rest", "internal/standby", "internal/usertext")},
-	{"client/unstable", of("client", "client/internal/hook")},
+	{"internal/forgateway", of("internal/rest")},
+	{"client/internal/clienterr", of("api/perdure/v1", "internal/cause")},
+	{"client/internal/route", of("client/internal/clienterr", "api/perdure/v1", "internal/lean", "internal/records", "internal/rest", "internal/socket")},
+	{"client", of("client/internal/...", "internal/cause", "internal/findings", "api/perdure/v1", "api/table/v1", "message", "internal/longlock",
+		"internal/tablelog", "internal/forgateway", "internal/lean", "internal/recycle", "internal/rest", "internal/usertext")},
+	{"client/admin", of("client", "client/internal/...", "api/perdure/v1", "message", "realm", "internal/eventlog", "internal/passwords", "internal/standby",
+		"internal/usertext")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
 	{"client/health", of("client", "internal/usertext", "internal/amqp/queuename", "internal/amqp/deadletter", "internal/amqp/storename")},
 	{"client/backup", of("internal/firstrealm", "client", "realm", "message", "store/statefile", "internal/wholefile", "internal/usertext")},
@@ -104,19 +106,19 @@ var layers = []layer{
 	{"gateway/openapi/openapitest", nil},
 	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
-		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics", "client/unstable")},
+		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics", "internal/forgateway")},
 	{"gateway/amqp/rabbit", of("gateway/amqp", "internal/passwords", "internal/usertext", "realm", "internal/amqp/queuename", "internal/amqp/pattern")},
 	{"internal/amqp/wire", nil},
 	{"gateway/amqp/internal/channelstate", of("internal/amqp/wire")},
 	{"internal/amqp/routing", of("internal/amqp/wire")},
 	{"internal/amqp/topology", of("internal/amqp/wire", "internal/amqp/routing", "internal/amqp/queuename", "internal/amqp/pattern")},
 	{"gateway/amqp/internal/vhost", of("internal/amqp/wire", "internal/amqp/routing", "internal/amqp/topology",
-		"client", "message", "realm", "internal/amqp/deadletter", "client/unstable", "internal/amqp/queuename", "internal/cause")},
+		"client", "message", "realm", "internal/amqp/deadletter", "internal/forgateway", "internal/amqp/queuename", "internal/cause")},
 	{"gateway/amqp/amqptool", of("client", "gateway/amqp/amqpview", "internal/amqp/routing", "internal/amqp/topology",
 		"gateway/amqp/internal/vhost", "internal/amqp/wire", "message", "realm", "internal/amqp/deadletter", "internal/amqp/queuename")},
 	{"gateway/amqp", of("gateway/amqp/internal/...", "internal/amqp/...", "internal/rest", "server/inproc", "server/access", "server/meter", "server/metrics", "client", "realm", "message",
 		"client/health", "gateway/amqp/amqpview", "internal/longlock", "internal/version", "gateway/amqp/amqptool", "internal/eventlog", "internal/amqp/deadletter",
-		"client/unstable", "internal/recycle", "internal/socket", "internal/usertext", "server/audit", "internal/cause", "internal/findings")},
+		"internal/forgateway", "internal/recycle", "internal/socket", "internal/usertext", "server/audit", "internal/cause", "internal/findings")},
 	{"embedded/internal/autobackup", of("client", "client/backup", "client/backup/backups", "server/inproc", "server/metrics", "server/states")},
 	{"embedded/internal/setup", of("client", "gateway/amqp", "gateway/amqp/rabbit", "internal/firstrealm", "internal/passwords", "internal/usertext",
 		"realm", "realm/catalog", "server", "server/fault", "server/inproc")},
@@ -228,6 +230,9 @@ func layerProblems(p pkg) []string {
 		own, ok := strings.CutPrefix(imp, module)
 		if !ok {
 			continue
+		}
+		if own == "client/admin" && !strings.HasPrefix(dir, "examples/") {
+			own = "client" // a package that may use one may use the other
 		}
 		if listed && !matches(own, l.may) || !listed && !partMayImport(dir, own) {
 			problems = append(problems, dir+" imports "+own+", which is not below it; "+

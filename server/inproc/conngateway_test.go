@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
@@ -94,7 +95,7 @@ func TestKeeperReachesOnlyItsStoresThroughEveryServer(t *testing.T) {
 		for _, n := range nodes {
 			v := n.root()
 			keeper := n.as(n.host.Keeper(v))
-			admin := keeper.Admin()
+			admin := admin.New(keeper)
 			must(admin.EnsureDurable(ctx, v.Messages, "q", client.Shared(), client.WithRulesText(`{"discard":"refuse","message_limit":5}`)))
 			must(keeper.Tx().Publish(v.Messages, &message.Message{}).Commit(ctx))
 			if d := must(admin.Durable(ctx, v.Messages, "q")); d.Pending != 1 || d.Prefetch != 65536 || must(admin.PurgeDurable(ctx, v.Messages, "q", 0)) != 1 {
@@ -141,7 +142,7 @@ func TestLifeOfAVirtualHost(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		n, ctx := start(t, 1, func(*server.Config) {})[0], t.Context()
 		n.Apply(clusters + hosts)
-		v, admin := n.root(), n.Connect().Admin()
+		v, admin := n.root(), admin.New(n.Connect())
 		keeper := n.as(n.host.Keeper(v))
 		queue := must(keeper.Subscribe(ctx, v.Messages, client.Durable("q"), client.Shared(), client.WithRulesText(`{"dead_letter":"amqp-letters"}`)))
 		must(keeper.Tx().Publish(v.Messages, &message.Message{}).Commit(ctx))

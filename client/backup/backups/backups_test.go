@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/internal/testnet"
@@ -58,7 +59,7 @@ func testSeries(t *testing.T) {
 	must(backup.Create(ctx, c, filepath.Join(p.String(), "mine")))
 	must(0, os.MkdirAll(filepath.Join(p.String(), "photos", "2026"), 0o700))
 	for _, cluster := range []string{"a", "b"} { // their clocks stand still, so all backups have the same states
-		must(c.Admin().SuspendCluster(ctx, cluster))
+		must(admin.New(c).SuspendCluster(ctx, cluster))
 	}
 	var added []*Added
 	for range 3 {
@@ -101,18 +102,18 @@ func TestSecondRealm(t *testing.T) {
 			t.Errorf("another realm has added %+v: %v", a, err)
 		}
 		_, partly := start(t)
-		must(partly.Admin().LoadCluster(ctx, "a", client.LoadRequest{Open: func() (io.ReadCloser, error) { return os.Open(filepath.Join(dir, "a.state")) }}))
-		must(0, partly.Admin().ResumeCluster(ctx, "a"))
+		must(admin.New(partly).LoadCluster(ctx, "a", admin.LoadRequest{Open: func() (io.ReadCloser, error) { return os.Open(filepath.Join(dir, "a.state")) }}))
+		must(0, admin.New(partly).ResumeCluster(ctx, "a"))
 		if a, err := p.Add(ctx, partly, 1); a != nil || !errors.Is(err, ErrOtherRealm) {
 			t.Errorf("a realm that has loaded one cluster has added %+v: %v", a, err)
 		}
 		_, restored := start(t)
 		must(must(backup.Read(dir)).Restore(ctx, restored))
-		must(restored.Admin().SuspendCluster(ctx, "b"))
+		must(admin.New(restored).SuspendCluster(ctx, "b"))
 		if a, err := p.Add(ctx, restored, 1); a != nil || !errors.Is(err, ErrOtherRealm) {
 			t.Errorf("as during a restore, the realm has added %+v: %v", a, err)
 		}
-		must(0, restored.Admin().ResumeCluster(ctx, "b"))
+		must(0, admin.New(restored).ResumeCluster(ctx, "b"))
 		successor := must(p.Add(ctx, restored, 1))
 		if chosen := must(p.Choose(ctx)); chosen.Dir != successor.Dir {
 			t.Errorf("after a restore, the choice is %s", chosen.Dir)

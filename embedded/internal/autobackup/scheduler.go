@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/server/inproc"
@@ -243,8 +244,8 @@ func (s *scheduler) attempt(ctx context.Context) error {
 
 // taken reports whether another server claims the turn. Servers that do not answer claim nothing.
 func (s *scheduler) taken(ctx context.Context, c *client.Client) bool {
-	answers, _, _ := c.Admin().AskGateway(ctx, gateway, "", []byte(s.plan.Place))
-	return slices.ContainsFunc(answers, func(a client.GatewayAnswer) bool { return a.Server != s.host.Name() && len(a.Answer) > 0 })
+	answers, _, _ := admin.New(c).AskGateway(ctx, gateway, "", []byte(s.plan.Place))
+	return slices.ContainsFunc(answers, func(a admin.GatewayAnswer) bool { return a.Server != s.host.Name() && len(a.Answer) > 0 })
 }
 
 // due looks into the place, and reports whether the interval still needs its backup.

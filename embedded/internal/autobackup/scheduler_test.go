@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/gateway/apitest"
@@ -100,7 +101,7 @@ func testServersShareTheWork(t *testing.T) {
 	place := filepath.Join(t.TempDir(), "place")
 	nodes := start(t, 3, place)
 	intervals(1)
-	apitest.Must(nodes[0].Connect().Admin().AddUser(t.Context(), "root", "correct horse"))
+	apitest.Must(admin.New(nodes[0].Connect()).AddUser(t.Context(), "root", "correct horse"))
 	nodes[0].Apply(definition(3)+"security: {users: [{name: root, allow: [{may: [write-realm]}]}]}\n", client.WithCredentials(client.Password("root", "correct horse")))
 	intervals(2)
 	last := want(t, place, 2, 3)[1]
@@ -197,7 +198,7 @@ func TestScheduledBackupOfACycle(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		place, ctx := t.TempDir(), t.Context()
 		nodes, root := start(t, 3, place), client.WithCredentials(client.Password("root", "correct horse"))
-		apitest.Must(nodes[0].Connect().Admin().AddUser(ctx, "root", "correct horse"))
+		apitest.Must(admin.New(nodes[0].Connect()).AddUser(ctx, "root", "correct horse"))
 		nodes[0].Apply(`
 realm: r
 links: [{name: mesh, from: [a, b], to: [a, b]}]

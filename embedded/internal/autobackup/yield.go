@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // Servers that cannot reach each other all take the turn. For example, eight servers restart together, and begin eight backups.
@@ -33,7 +34,7 @@ func (s *scheduler) yield(ctx context.Context, c *client.Client, cancel context.
 			return
 		case <-time.After(poll):
 		}
-		answers, _, _ := c.Admin().AskGateway(ctx, gateway, "", []byte(s.plan.Place)) // silent servers claim nothing
+		answers, _, _ := admin.New(c).AskGateway(ctx, gateway, "", []byte(s.plan.Place)) // silent servers claim nothing
 		for _, a := range answers {
 			other := string(a.Answer)
 			if strings.HasPrefix(other, writerPrefix) && other < own {

@@ -2,14 +2,18 @@
 
 package amqpapi
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/perdure/perdure/client/admin"
+)
 
 func TestRefusedPolicyAsksForTheCluster(t *testing.T) {
 	onConfigured(t, 1, withPlainLogins, func(t *testing.T, tools []tool) {
 		const request, password = "PUT /policies/%2F/p", "correct horse battery"
 		n := tools[0]
 		for _, user := range []string{"root", "program"} {
-			must(n.Connect().Admin().AddUser(t.Context(), user, password))
+			must(admin.New(n.Connect()).AddUser(t.Context(), user, password))
 		}
 		n.Apply(shop(1) + "security:\n  users: [{name: root, allow: [{may: [write-realm]}]}, {name: program, allow: [{may: [publish], endpoints: [amqp]}]}]\n")
 		n.await("GET /nodes", 401)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/httpjson"
 )
@@ -73,7 +74,7 @@ func closeConnections(c *call) (any, error) {
 		return nil, refusef(http.StatusNotImplemented, "server %s is too old to close one connection; upgrade it, or use perdure client disconnect", all[i].Server)
 	}
 	for _, k := range all {
-		if _, err := c.own.Admin().DisconnectClient(c.ctx, nameOf(k), 0); err != nil {
+		if _, err := admin.New(c.own).DisconnectClient(c.ctx, nameOf(k), 0); err != nil {
 			return nil, httpjson.Doubtful(err)
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/httpjson"
 )
@@ -124,5 +125,5 @@ func (c *call) askPage(server string, q amqpview.Query) (*amqpview.List, error) 
 	ctx, cancel := context.WithTimeout(c.ctx, serverTime)
 	defer cancel()
 	q.VHost = c.vhost.Name
-	return amqpview.AskServer(ctx, c.own.Admin(), server, q)
+	return amqpview.AskServer(ctx, admin.New(c.own), server, q)
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/server/inproc"
 )
@@ -32,7 +33,7 @@ func (c *call) vitals(processes map[string]*client.ProcessStatus) (map[string]in
 			continue
 		}
 		ctx, cancel := context.WithTimeout(c.ctx, serverTime)
-		answers, _, err := c.own.Admin().AskGateway(ctx, inproc.VitalsGateway, server, nil)
+		answers, _, err := admin.New(c.own).AskGateway(ctx, inproc.VitalsGateway, server, nil)
 		cancel()
 		if err != nil {
 			return nil, failedf("the alarms of server %s are unknown: %s; try again", server, httpjson.Plain(err))

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
@@ -58,11 +59,11 @@ func (c *call) provision(action, name string, change func() (any, error)) (any, 
 }
 
 // newest returns the newest definition, and its text after an edit. That is nil if the edit changes nothing.
-func (c *call) newest(edit func(*realm.Realm) error) (now *client.Realm, edited []byte, err error) {
+func (c *call) newest(edit func(*realm.Realm) error) (now *admin.Realm, edited []byte, err error) {
 	if err := c.currentRealm(); err != nil {
 		return nil, nil, err
 	}
-	now, err = c.own.Admin().GetRealm(c.ctx, 0)
+	now, err = admin.New(c.own).GetRealm(c.ctx, 0)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 )
 
@@ -21,7 +22,7 @@ const rootPassword = "correct horse"
 // onProvisioned is onServers with the section security. The tools log in as root.
 func onProvisioned(t *testing.T, count int, test func(*testing.T, []tool)) {
 	onServers(t, count, func(t *testing.T, tools []tool) {
-		must(tools[0].Connect().Admin().AddUser(t.Context(), "root", rootPassword))
+		must(admin.New(tools[0].Connect()).AddUser(t.Context(), "root", rootPassword))
 		tools[0].Apply(shop(count) + `security:
   roles: [{name: everywhere, allow: [{may: [subscribe], endpoints: ['*']}]}]
   users:
@@ -40,8 +41,8 @@ func onProvisioned(t *testing.T, count int, test func(*testing.T, []tool)) {
 	})
 }
 
-func (n tool) realm() *client.Realm {
-	return must(n.Connect(client.WithCredentials(client.Password("root", rootPassword))).Admin().GetRealm(n.T.Context(), 0))
+func (n tool) realm() *admin.Realm {
+	return must(admin.New(n.Connect(client.WithCredentials(client.Password("root", rootPassword)))).GetRealm(n.T.Context(), 0))
 }
 
 // changesNothing checks that a request leaves the definition alone.
@@ -146,7 +147,7 @@ func TestNoPasswordIsSetWithoutTLS(t *testing.T) {
 		for _, request := range []string{"PUT /users/shop", "PUT /vhosts/new", "DELETE /vhosts/%2F"} { // the realm has no security yet
 			n.expect(request, `{"tags":""}`, 405, "no section security")
 		}
-		must(n.Connect().Admin().AddUser(t.Context(), "root", rootPassword))
+		must(admin.New(n.Connect()).AddUser(t.Context(), "root", rootPassword))
 		n.Apply(shop(1) + "security: {users: [{name: root, allow: [{may: [write-realm]}]}]}\n")
 		n.from(listedCaller).expect("PUT /users/shop", `{"tags":"","password":"secret"}`, 400, "TLS")
 		n.shows("/users?columns=name", `[{"name":"root"}]`)

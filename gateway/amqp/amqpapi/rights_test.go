@@ -17,6 +17,7 @@ import (
 	"github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/realm"
 )
@@ -28,7 +29,7 @@ func TestRightsAreWhatWasAsked(t *testing.T) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			onProvisioned(t, 1, func(t *testing.T, tools []tool) {
 				w := &rightsWorld{tool: tools[0], rng: rand.New(rand.NewPCG(seed, 0)), given: map[string]*patterns{}, done: map[string]int{}}
-				w.admin = w.Connect(client.WithCredentials(client.Password("root", rootPassword))).Admin()
+				w.admin = admin.New(w.Connect(client.WithCredentials(client.Password("root", rootPassword))))
 				for _, host := range drawnHosts {
 					w.createHost(host)
 				}
@@ -68,7 +69,7 @@ func (p patterns) allow(right realm.Right, name string) bool {
 type rightsWorld struct {
 	tool
 	rng   *rand.Rand
-	admin *client.Admin
+	admin *admin.Client
 
 	hasPassword bool
 	// These have what the last successful request gave. They are nil after a grant by hand.
@@ -175,7 +176,7 @@ func (w *rightsWorld) importFile(tag string) string {
 	must(w.admin.ApplyRealm(w.T.Context(), must(realm.SetAccess("import", document, plan.Hosts, plan.Users)), "import"))
 	for _, step := range plan.Changes {
 		if step.Login != nil {
-			must(0, w.admin.ImportUser(w.T.Context(), client.UserHash{Name: step.Name, Hash: step.Login.Hash()}))
+			must(0, w.admin.ImportUser(w.T.Context(), admin.UserHash{Name: step.Name, Hash: step.Login.Hash()}))
 			w.hasPassword = true
 		}
 	}
@@ -344,7 +345,7 @@ func TestAToolDoesNotUndoARotation(t *testing.T) {
 	onProvisioned(t, 1, func(t *testing.T, tools []tool) {
 		n := tools[0]
 		n.expect("PUT /users/shop", `{"password":"the old one","tags":""}`, 201)
-		must(0, n.Connect(client.WithCredentials(client.Password("root", rootPassword))).Admin().RotatePassword(t.Context(), "shop", "the new one", time.Hour))
+		must(0, admin.New(n.Connect(client.WithCredentials(client.Password("root", rootPassword)))).RotatePassword(t.Context(), "shop", "the new one", time.Hour))
 		n.expect("PUT /users/shop", `{"password":"the old one","tags":""}`, 409, "send the new one")
 		n.expect("PUT /users/shop", `{"password":"the new one","tags":""}`, 204)
 		for _, password := range []string{"the old one", "the new one"} {

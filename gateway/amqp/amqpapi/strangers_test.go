@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/server"
 )
@@ -48,7 +49,7 @@ func TestPlainLogins(t *testing.T) {
 		const request, password = "GET /nodes", "correct horse battery"
 		n := tools[0]
 		issuers, sign := apitest.NewIssuer(t)
-		must(n.Connect().Admin().AddUser(t.Context(), "root", password))
+		must(admin.New(n.Connect()).AddUser(t.Context(), "root", password))
 		n.Apply(shop(1) + "security:\n  users: [{name: root, allow: [{may: [write-realm]}]}]\n" + issuers)
 		n.await(request, 401)
 		root := n.loggedIn("root", password)

@@ -7,13 +7,14 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/gateway/httpjson"
 	"github.com/perdure/perdure/realm"
 )
 
 // users returns the users that the definition lists or that have a password, by name. A realm without security has none.
-func (c *call) users() ([]client.User, error) {
+func (c *call) users() ([]admin.User, error) {
 	if err := c.currentRealm(); err != nil {
 		return nil, err
 	}
@@ -21,7 +22,7 @@ func (c *call) users() ([]client.User, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := own.Admin().Users(c.ctx)
+	all, err := admin.New(own).Users(c.ctx)
 	if err != nil || !all.Secured {
 		return nil, err
 	}
@@ -29,9 +30,9 @@ func (c *call) users() ([]client.User, error) {
 }
 
 // user returns the user of the path, or nil.
-func (c *call) user() (*client.User, error) {
+func (c *call) user() (*admin.User, error) {
 	all, err := c.users()
-	if at := slices.IndexFunc(all, func(u client.User) bool { return u.Name == c.names["user"] }); at >= 0 {
+	if at := slices.IndexFunc(all, func(u admin.User) bool { return u.Name == c.names["user"] }); at >= 0 {
 		return &all[at], err
 	}
 	return nil, err
@@ -45,13 +46,13 @@ func listUsers(c *call) (any, error) {
 	r := c.host.Definition()
 	security := cmp.Or(r.Security, &realm.Security{})
 	unused := strings.HasSuffix(c.route.pattern, "/without-permissions")
-	all = slices.DeleteFunc(all, func(u client.User) bool {
+	all = slices.DeleteFunc(all, func(u admin.User) bool {
 		return !c.wants("user", u.Name) || unused && slices.ContainsFunc(r.VirtualHosts, func(v realm.VirtualHost) bool {
 			_, has := rabbit.PermissionOf(security, u.Name, v.Name)
 			return has
 		})
 	})
-	return list(c, "user", all, func(u client.User) object {
+	return list(c, "user", all, func(u admin.User) object {
 		tags := rabbit.TagsOf(security, realm.Subject{Name: u.Name})
 		return object{{"name", u.Name}, {"tags", tags}, {"has_password", u.Password}, {"limits", object{}}}
 	})
@@ -92,18 +93,18 @@ func putUser(c *call) (any, error) {
 		case !given.HasPassword():
 			err = c.removePassword(had)
 		case !unchanged:
-			err = httpjson.Doubtful(c.own.Admin().ImportUser(c.ctx, client.UserHash{Name: given.Name, Hash: given.Hash()}))
+			err = httpjson.Doubtful(admin.New(c.own).ImportUser(c.ctx, admin.UserHash{Name: given.Name, Hash: given.Hash()}))
 		}
 		return putStatus(had != nil), err
 	})
 }
 
 // removePassword takes a user that may be nil.
-func (c *call) removePassword(u *client.User) error {
+func (c *call) removePassword(u *admin.User) error {
 	if u == nil || !u.Password {
 		return nil
 	}
-	return httpjson.Doubtful(c.own.Admin().RemoveUser(c.ctx, u.Name))
+	return httpjson.Doubtful(admin.New(c.own).RemoveUser(c.ctx, u.Name))
 }
 
 // deleteUser begins with the definition. The realm refuses one that locks out the caller, so an administrator always remains.

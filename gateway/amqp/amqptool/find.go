@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/queuename"
@@ -48,7 +49,7 @@ func FindQueue(ctx context.Context, c *client.Client, virtualHost, name string) 
 	if name == "" {
 		return "", "", invalidf("the name of the queue is empty")
 	}
-	list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Queues, VHost: virtualHost, Queue: name, Limit: 1})
+	list, err := amqpview.Ask(ctx, admin.New(c), amqpview.Query{Kind: amqpview.Queues, VHost: virtualHost, Queue: name, Limit: 1})
 	switch {
 	case err != nil:
 		return "", "", err

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/routing"
@@ -23,11 +24,11 @@ import (
 
 // Losses compares the topologies of the old site with the present ones. It returns the lost queues, exchanges and bindings,
 // and the targets for a query of lost messages. It needs administer.
-func Losses(ctx context.Context, c *client.Client, r *realm.Realm, old []client.LostTopology) (*Definitions, client.LostTargets, error) {
-	d, targets := newDefinitions(), client.LostTargets(nil)
+func Losses(ctx context.Context, c *client.Client, r *realm.Realm, old []admin.LostTopology) (*Definitions, admin.LostTargets, error) {
+	d, targets := newDefinitions(), admin.LostTargets(nil)
 	for _, v := range r.VirtualHosts {
 		messages, store, _ := v.Stores()
-		states := slices.DeleteFunc(slices.Clone(old), func(t client.LostTopology) bool { return t.Store != store })
+		states := slices.DeleteFunc(slices.Clone(old), func(t admin.LostTopology) bool { return t.Store != store })
 		if len(states) == 0 {
 			continue
 		}
@@ -71,21 +72,21 @@ func readTopology(ctx context.Context, c *client.Client, v realm.VirtualHost) (n
 func temporary(q *topology.Queue) bool { return q.AutoDelete || q.Owner != topology.Owner{} }
 
 // targetsOf names the temporary queues that have ended, and the queues that a server cannot find by the names of their durables.
-func targetsOf(store string, was, now *topology.Topology) (targets client.LostTargets) {
+func targetsOf(store string, was, now *topology.Topology) (targets admin.LostTargets) {
 	for q := range was.AllQueues() {
 		name, _ := queuename.Split(q.DurableName())
 		switch successor := now.Queue(q.Name); {
 		case successor == nil && temporary(q):
-			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Temporary: true})
+			targets = append(targets, admin.LostTarget{Store: store, Name: q.DurableName(), Temporary: true})
 		case successor != nil && successor.ID != q.ID && (len(queuename.Stem(q.Name)) >= queuename.MaxStem || name != q.Name):
-			targets = append(targets, client.LostTarget{Store: store, Name: q.DurableName(), Successor: successor.DurableName()})
+			targets = append(targets, admin.LostTarget{Store: store, Name: q.DurableName(), Successor: successor.DurableName()})
 		}
 	}
 	return targets
 }
 
 // addLost exports a topology that has only the lost entries. Their bindings may also lead from and to things that exist.
-func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
+func (e *exporter) addLost(state admin.LostTopology, now *topology.Topology) {
 	was, entries := topology.New(e.host.Name), topology.Changes{}
 	was.Apply(state.Entries)
 	for q := range was.AllQueues() {
@@ -131,7 +132,7 @@ func (e *exporter) addLost(state client.LostTopology, now *topology.Topology) {
 
 // addLostPolicies only names the lost policies, because their limits could remove newer messages from other queues.
 // Each lost queue or exchange gets its former values by its name instead, so it keeps its dead letter exchange or its alternate one.
-func (e *exporter) addLostPolicies(state client.LostTopology, was, now *topology.Topology) {
+func (e *exporter) addLostPolicies(state admin.LostTopology, was, now *topology.Topology) {
 	e.live, e.former = now.Policies(), was.Policies()
 	for _, p := range was.Policies() {
 		has := e.live.Find(p.Name, p.Operator)
@@ -151,7 +152,7 @@ func (e *exporter) addLostPolicies(state client.LostTopology, was, now *topology
 
 // nameLostSettings names a lost default queue type, and the policies whose deletion may be lost.
 // A deletion leaves no entry, so such a policy looks like one that an operator has set since the promotion.
-func (e *exporter) nameLostSettings(state client.LostTopology, was, now *topology.Topology) {
+func (e *exporter) nameLostSettings(state admin.LostTopology, was, now *topology.Topology) {
 	if kind := was.DefaultQueueType(); state.CutOff[topology.QueueTypeKey] && kind != now.DefaultQueueType() {
 		e.LeftOut = append(e.LeftOut, fmt.Sprintf("only the old site had the default queue type %s in virtual host %q, so declarations without a type may fail; "+
 			"set it again with perdure amqp policy queue-type %s", kind, e.host.Name, kind))

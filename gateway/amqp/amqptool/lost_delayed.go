@@ -3,14 +3,14 @@ package amqptool
 import (
 	"slices"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // delayedTargets is letterTargets for the messages of delayed exchanges. While one of these is missing, its messages may reach any queue.
-func delayedTargets(store string, was, now *topology.Topology) client.LostTargets {
+func delayedTargets(store string, was, now *topology.Topology) admin.LostTargets {
 	if !was.Router().Delays() {
 		return nil
 	}
@@ -30,5 +30,5 @@ func delayedTargets(store string, was, now *topology.Topology) client.LostTarget
 	}
 	slices.Sort(durables)
 	source := topology.Queue{ID: deadletter.Delayed().FromID, Name: deadletter.DelayedName} // the dead-letter buffers of delayed messages name it
-	return client.LostTargets{{Store: store, Name: source.DurableName(), Letters: slices.Compact(durables)}}
+	return admin.LostTargets{{Store: store, Name: source.DurableName(), Letters: slices.Compact(durables)}}
 }

@@ -3,14 +3,14 @@ package amqptool
 import (
 	"slices"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/routing"
 	"github.com/perdure/perdure/internal/amqp/topology"
 )
 
 // letterTargets says for each queue of the old site which discarding queues its dead letters can reach now.
 // If there is one, a recovery refuses the expired messages of that queue, and its letters that were on their way.
-func letterTargets(store string, was, now *topology.Topology) (targets client.LostTargets) {
+func letterTargets(store string, was, now *topology.Topology) (targets admin.LostTargets) {
 	w := newLetterWays(now)
 	for old := range was.AllQueues() {
 		q, same := now.Queue(old.Name), now.QueueByID(old.ID)
@@ -19,7 +19,7 @@ func letterTargets(store string, was, now *topology.Topology) (targets client.Lo
 			continue // a deleted queue still routes its own letters
 		}
 		if durables != nil {
-			targets = append(targets, client.LostTarget{Store: store, Name: old.DurableName(), Letters: durables})
+			targets = append(targets, admin.LostTarget{Store: store, Name: old.DurableName(), Letters: durables})
 		}
 	}
 	return targets

@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/message"
 )
@@ -77,8 +78,8 @@ func (m *mover) send(ctx context.Context, t *target) error {
 }
 
 // step moves messages on the condition that their target is alive. It closes a target that was deleted.
-func (m *mover) step(ctx context.Context, t *target, ids []message.ID, copies []byte) (counts client.MoveCounts, err error) {
-	step := client.MoveStep{Store: m.host.Messages, From: m.durable, To: t.DurableName(), IDs: ids, Lineage: m.result.Lineage, Copies: copies}
+func (m *mover) step(ctx context.Context, t *target, ids []message.ID, copies []byte) (counts admin.MoveCounts, err error) {
+	step := admin.MoveStep{Store: m.host.Messages, From: m.durable, To: t.DurableName(), IDs: ids, Lineage: m.result.Lineage, Copies: copies}
 	for try := range maxConflicts {
 		step.Entry, step.Revision, err = m.host.EntryOf(ctx, t.Queue)
 		if err != nil {
@@ -89,7 +90,7 @@ func (m *mover) step(ctx context.Context, t *target, ids []message.ID, copies []
 			return counts, nil
 		}
 		before := counts.Moved
-		counts, err = m.c.Admin().MoveMessages(ctx, step)
+		counts, err = admin.New(m.c).MoveMessages(ctx, step)
 		counts.Moved += before
 		justDeleted := try == 0 && errors.Is(err, client.ErrNoSuchDurable) && !errors.Is(err, client.ErrOutcomeUnknown)
 		if !errors.Is(err, client.ErrConflict) && !justDeleted {

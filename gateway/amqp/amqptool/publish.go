@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/gateway/amqp/internal/vhost"
 	"github.com/perdure/perdure/internal/amqp/routing"
@@ -108,7 +109,7 @@ func askCopies(ctx context.Context, c *client.Client, q copiesQuestion) (*copies
 	if err != nil {
 		return nil, err
 	}
-	answers, problems, err := c.Admin().AskGateway(ctx, amqpview.Gateway, "", question)
+	answers, problems, err := admin.New(c).AskGateway(ctx, amqpview.Gateway, "", question)
 	var outage error
 	for _, a := range answers {
 		var routed copiesAnswer

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // Gateway is the name of the gateway in [client.Admin.AskGateway].
@@ -78,7 +79,7 @@ type Answer struct {
 }
 
 // Ask returns a page. It fails if it has seen nothing; otherwise the warnings say what it could not see.
-func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
+func Ask(ctx context.Context, admin *admin.Client, q Query) (*List, error) {
 	first := q
 	first.Offset, first.Limit = 0, 0
 	gateways, problems, err := askGateways(ctx, admin, "", Question{Query: first})
@@ -112,7 +113,7 @@ func Ask(ctx context.Context, admin *client.Admin, q Query) (*List, error) {
 }
 
 // askOne takes the page from the first gateway that answers. Gateways with a current cache come first.
-func askOne(ctx context.Context, admin *client.Admin, q Query, gateways []Answer) (*List, error) {
+func askOne(ctx context.Context, admin *admin.Client, q Query, gateways []Answer) (*List, error) {
 	err := unavailable("no server has read virtual host %q yet, because none reaches a leader of its cluster; perdure status shows the cluster",
 		cmp.Or(gateways[0].VHost, cmp.Or(gateways[0].VHosts...)))
 	slices.SortStableFunc(gateways, func(a, b Answer) int { return cmp.Compare(a.Outdated, b.Outdated) })
@@ -137,7 +138,7 @@ func askOne(ctx context.Context, admin *client.Admin, q Query, gateways []Answer
 }
 
 // askEach fills l with a page of the rows of all gateways, one gateway behind the other.
-func askEach(ctx context.Context, admin *client.Admin, q Query, gateways []Answer, l *List) error {
+func askEach(ctx context.Context, admin *admin.Client, q Query, gateways []Answer, l *List) error {
 	for _, d := range gateways {
 		if l.Total += d.Total; q.Offset >= d.Total || q.Limit == 0 {
 			q.Offset -= min(q.Offset, d.Total)
@@ -161,7 +162,7 @@ func askEach(ctx context.Context, admin *client.Admin, q Query, gateways []Answe
 	return ctx.Err()
 }
 
-func askPage(ctx context.Context, admin *client.Admin, server string, q Question) (*List, error) {
+func askPage(ctx context.Context, admin *admin.Client, server string, q Question) (*List, error) {
 	answers, _, err := askGateways(ctx, admin, server, q)
 	if err != nil {
 		return nil, err
@@ -173,19 +174,19 @@ func askPage(ctx context.Context, admin *client.Admin, server string, q Question
 }
 
 // askGateways returns the answers of the servers that have a gateway, by their names.
-func askGateways(ctx context.Context, admin *client.Admin, server string, q Question) (gateways []Answer, _ []client.ServerProblem, _ error) {
+func askGateways(ctx context.Context, operator *admin.Client, server string, q Question) (gateways []Answer, _ []admin.ServerProblem, _ error) {
 	question, err := json.Marshal(q)
 	if err != nil {
 		return nil, nil, err
 	}
-	answers, problems, err := admin.AskGateway(ctx, Gateway, server, question)
+	answers, problems, err := operator.AskGateway(ctx, Gateway, server, question)
 	if e, ok := errors.AsType[*client.Error](err); ok && e.Reason == "INVALID_ARGUMENT" {
 		err = &client.Error{Reason: e.Reason, Message: e.Message} // the text of the gateway says all
 	}
 	for _, a := range answers {
 		if d := (Answer{server: a.Server}); len(a.Answer) > 0 {
 			if err := json.Unmarshal(a.Answer, &d); err != nil {
-				problems = append(problems, client.ServerProblem{Server: a.Server, Message: "this version cannot read its answer: " + err.Error()})
+				problems = append(problems, admin.ServerProblem{Server: a.Server, Message: "this version cannot read its answer: " + err.Error()})
 				continue
 			}
 			gateways = append(gateways, d)

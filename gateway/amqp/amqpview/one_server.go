@@ -3,11 +3,11 @@ package amqpview
 import (
 	"context"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // AskServer returns a page of the connections, channels or consumers of one server. It returns nil if that server has no gateway.
-func AskServer(ctx context.Context, admin *client.Admin, server string, q Query) (*List, error) {
+func AskServer(ctx context.Context, admin *admin.Client, server string, q Query) (*List, error) {
 	answers, problems, err := askGateways(ctx, admin, server, Question{Query: q})
 	switch {
 	case len(problems) > 0:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -60,7 +61,7 @@ func Run(t testing.TB, m Machines, l Layout, seed uint64, states []State) {
 		d.wayBack(plan)
 		if state.partly {
 			d.await("the realm follows its clusters", d.running(), func(ctx context.Context, c *client.Client) error {
-				return failure(c.Admin().SwitchSite(ctx, d.active.name, ""))
+				return failure(admin.New(c).SwitchSite(ctx, d.active.name, ""))
 			})
 		}
 	}
@@ -120,20 +121,20 @@ func (d *drill) look() {
 }
 
 // promoteClusters loses the servers of the clusters, and promotes one cluster after the other. It returns their plans as one.
-func (d *drill) promoteClusters() *client.Promotion {
+func (d *drill) promoteClusters() *admin.Promotion {
 	d.t.Helper()
 	d.kill(d.active.services...)
 	d.start(d.standby.servers...)
-	all := &client.Promotion{}
+	all := &admin.Promotion{}
 	for _, name := range []string{"main", "second"} {
-		var plan *client.Promotion
+		var plan *admin.Promotion
 		d.await("cluster "+name+" is promoted", d.standby.servers, func(ctx context.Context, c *client.Client) (err error) {
 			if plan == nil {
-				if plan, err = c.Admin().PlanClusterPromotion(ctx, d.standby.name, name); err != nil {
+				if plan, err = admin.New(c).PlanClusterPromotion(ctx, d.standby.name, name); err != nil {
 					return err
 				}
 			}
-			return failure(c.Admin().PromoteCluster(ctx, d.standby.name, name, "drill", plan.Clusters[0].NeedsRelease != ""))
+			return failure(admin.New(c).PromoteCluster(ctx, d.standby.name, name, "drill", plan.Clusters[0].NeedsRelease != ""))
 		})
 		all.Clusters = append(all.Clusters, plan.Clusters...)
 	}
@@ -141,18 +142,18 @@ func (d *drill) promoteClusters() *client.Promotion {
 }
 
 // promote loses the active site, and promotes the other one. It gives --release only if the plan asks for it. It returns the plan.
-func (d *drill) promote() (plan *client.Promotion) {
+func (d *drill) promote() (plan *admin.Promotion) {
 	d.t.Helper()
 	d.kill(d.active.servers...)
 	d.start(d.standby.servers...)
 	d.await("site "+d.standby.name+" is promoted", d.standby.servers, func(ctx context.Context, c *client.Client) (err error) {
 		defer func() { // after a switch, a cluster may be active here already, and wait for the lost site
 			if err != nil && strings.Contains(err.Error(), "perdure site release "+d.active.name) {
-				err = errors.Join(err, failure(c.Admin().ReleaseSite(ctx, d.active.name, "")))
+				err = errors.Join(err, failure(admin.New(c).ReleaseSite(ctx, d.active.name, "")))
 			}
 		}()
 		if plan == nil {
-			p, err := c.Admin().PlanPromotion(ctx, d.standby.name)
+			p, err := admin.New(c).PlanPromotion(ctx, d.standby.name)
 			if err != nil {
 				return err
 			}
@@ -161,8 +162,8 @@ func (d *drill) promote() (plan *client.Promotion) {
 			}
 			plan = p
 		}
-		release := slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.NeedsRelease != "" })
-		done, err := c.Admin().PromoteSite(ctx, d.standby.name, "drill", release)
+		release := slices.ContainsFunc(plan.Clusters, func(c admin.PromotedCluster) bool { return c.NeedsRelease != "" })
+		done, err := admin.New(c).PromoteSite(ctx, d.standby.name, "drill", release)
 		if err == nil && done.Promoted {
 			plan.Promoted, plan.Number = true, done.Number
 		}
@@ -202,7 +203,7 @@ func (d *drill) read(store string) (has map[string]int) {
 }
 
 // compare compares the lag, the state and the plan with the loss. lossless says that the plan of a protected cluster must promise no loss.
-func (d *drill) compare(plan *client.Promotion, lossless bool) {
+func (d *drill) compare(plan *admin.Promotion, lossless bool) {
 	d.t.Helper()
 	for _, c := range plan.Clusters {
 		lost := 0
@@ -233,25 +234,25 @@ func (d *drill) compare(plan *client.Promotion, lossless bool) {
 }
 
 // wayBack lets the old site return, stores the lost messages twice over, and audits all stores.
-func (d *drill) wayBack(plan *client.Promotion) {
+func (d *drill) wayBack(plan *admin.Promotion) {
 	d.t.Helper()
 	d.start(d.Servers()...)
 	d.level()
 	d.drained()
-	d.recoverQueues(slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.Cluster == "main" && !c.Continues }))
+	d.recoverQueues(slices.ContainsFunc(plan.Clusters, func(c admin.PromotedCluster) bool { return c.Cluster == "main" && !c.Continues }))
 	for range 2 {
 		for _, part := range plan.Clusters {
 			if part.Continues {
 				continue // its switch had ended, so the old site sets nothing aside
 			}
 			d.await("the way back of cluster "+part.Cluster+" has ended", d.running(), func(ctx context.Context, c *client.Client) error {
-				return d.machines.WayBack(ctx, c.Admin(), part.Cluster, storesOf(part.Cluster, d.home))
+				return d.machines.WayBack(ctx, admin.New(c), part.Cluster, storesOf(part.Cluster, d.home))
 			})
 		}
 		d.drained()
 		d.audit()
 	}
-	if !plan.Promoted || slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return !c.Lossless }) {
+	if !plan.Promoted || slices.ContainsFunc(plan.Clusters, func(c admin.PromotedCluster) bool { return !c.Lossless }) {
 		return
 	}
 	d.await("the status is read", d.running(), func(ctx context.Context, c *client.Client) error {

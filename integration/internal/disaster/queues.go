@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 )
 
@@ -91,7 +92,7 @@ func (d *drill) take(queue string) (bodies []string) {
 		return nil
 	})
 	d.onQueue(queue, "is purged", func(ctx context.Context, c *client.Client, info client.DurableInfo) error {
-		return failure(c.Admin().PurgeDurable(ctx, queueStore, info.Name, 0))
+		return failure(admin.New(c).PurgeDurable(ctx, queueStore, info.Name, 0))
 	})
 	return bodies
 }
@@ -127,7 +128,7 @@ func (d *drill) recoverQueues(lost bool) {
 	wayBack := func(full bool) {
 		d.await("the way back of the queues has ended", d.running(), func(ctx context.Context, c *client.Client) (err error) {
 			if lost {
-				err = d.machines.WayBack(ctx, c.Admin(), "main", []string{queueStore})
+				err = d.machines.WayBack(ctx, admin.New(c), "main", []string{queueStore})
 			}
 			if err != nil && full && strings.Contains(err.Error(), "is full") {
 				return nil

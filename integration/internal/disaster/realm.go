@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster/raftlog"
 )
 
@@ -23,7 +24,7 @@ type Machines interface {
 	Data(server string) string
 	Connect(ctx context.Context, servers []string) (*client.Client, error)
 	// WayBack stores the messages again that the newest promotion has lost in some stores of a cluster.
-	WayBack(ctx context.Context, admin *client.Admin, cluster string, stores []string) error
+	WayBack(ctx context.Context, admin *admin.Client, cluster string, stores []string) error
 }
 
 // Disks are Machines whose disks can be full.
@@ -191,7 +192,7 @@ func (d *drill) level() {
 				return fmt.Errorf("cluster %s has the leader %q, the services %+v and the sites %+v", part.Name, part.Leader, part.Services, at)
 			}
 		}
-		core, err := c.Admin().CoreServers(ctx)
+		core, err := admin.New(c).CoreServers(ctx)
 		if err == nil && (core.Changing || len(s.Clusters) != 3) {
 			err = fmt.Errorf("%d clusters, and the core servers %+v", len(s.Clusters), *core)
 		}

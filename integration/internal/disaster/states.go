@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 // State is a moment in which the active site dies.
@@ -51,7 +52,7 @@ func (s State) fits(l Layout) bool { return s.only == nil || s.only(l) }
 func (d *drill) release() {
 	if d.Standby == "sync" {
 		d.await("site "+d.standby.name+" is released", d.active.servers, func(ctx context.Context, c *client.Client) error {
-			return failure(c.Admin().ReleaseSite(ctx, d.standby.name, ""))
+			return failure(admin.New(c).ReleaseSite(ctx, d.standby.name, ""))
 		})
 	}
 }
@@ -79,7 +80,7 @@ func released(d *drill) {
 	d.kill(d.active.services...)
 	d.start(d.standby.servers...)
 	d.await("the standby site follows the realm", d.standby.core, func(ctx context.Context, c *client.Client) error {
-		return failure(c.Admin().CoreServers(ctx))
+		return failure(admin.New(c).CoreServers(ctx))
 	})
 	time.Sleep(5 * time.Second)
 	d.unheard = false
@@ -125,7 +126,7 @@ func switching(d *drill) {
 	ended, to := make(chan struct{}), d.standby.name
 	go func() {
 		defer close(ended)
-		_, _ = c.Admin().SwitchSite(ctx, to, "") // the disaster may come first
+		_, _ = admin.New(c).SwitchSite(ctx, to, "") // the disaster may come first
 	}()
 	d.pause(400 * time.Millisecond)
 	d.kill(d.active.servers...)
@@ -137,17 +138,17 @@ func switching(d *drill) {
 // moved moves a store to the other cluster while the standby site is down.
 func moved(d *drill) {
 	d.alone()
-	each := func(what string, do func(context.Context, *client.Admin, string) error) {
+	each := func(what string, do func(context.Context, *admin.Client, string) error) {
 		for _, cluster := range []string{"main", "second"} {
-			d.await("cluster "+cluster+" is "+what, d.running(), func(ctx context.Context, c *client.Client) error { return do(ctx, c.Admin(), cluster) })
+			d.await("cluster "+cluster+" is "+what, d.running(), func(ctx context.Context, c *client.Client) error { return do(ctx, admin.New(c), cluster) })
 		}
 	}
-	each("suspended", func(ctx context.Context, a *client.Admin, cluster string) error {
+	each("suspended", func(ctx context.Context, a *admin.Client, cluster string) error {
 		return failure(a.SuspendCluster(ctx, cluster))
 	})
 	d.home = map[string]string{"main": "second", "second": "main"}[d.home]
 	d.apply()
-	each("resumed", func(ctx context.Context, a *client.Admin, cluster string) error { return a.ResumeCluster(ctx, cluster) })
+	each("resumed", func(ctx context.Context, a *admin.Client, cluster string) error { return a.ResumeCluster(ctx, cluster) })
 	d.publish(mover, 3, 0)
 }
 

@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
@@ -237,10 +238,10 @@ func purgeDelayedCommand(p *cli.Program) *cobra.Command {
 			}
 			only[id] = true
 		}
-		chosen, view := map[string]client.Selection{}, DelayedPurge{Exchange: q.exchange, DryRun: *dryRun}
+		chosen, view := map[string]admin.Selection{}, DelayedPurge{Exchange: q.exchange, DryRun: *dryRun}
 		err := q.each(ctx, c, func(durable string, s client.Stored, _ *message.Message) bool {
 			if len(only) == 0 || only[s.ID()] {
-				chosen[durable] = client.Selection{IDs: append(chosen[durable].IDs, s.ID()), Lineage: s.Version().Lineage}
+				chosen[durable] = admin.Selection{IDs: append(chosen[durable].IDs, s.ID()), Lineage: s.Version().Lineage}
 				view.Messages++
 			}
 			return true
@@ -272,7 +273,7 @@ func purgeDelayedCommand(p *cli.Program) *cobra.Command {
 
 // checkExchange explains an empty result if the name is certainly that of no delayed exchange. A deleted exchange may still have messages.
 func (q *delayedQuery) checkExchange(ctx context.Context, c *client.Client) error {
-	list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Exchanges, VHost: q.vhost, Exchange: q.exchange, Limit: 1})
+	list, err := amqpview.Ask(ctx, admin.New(c), amqpview.Query{Kind: amqpview.Exchanges, VHost: q.vhost, Exchange: q.exchange, Limit: 1})
 	if err == nil && len(list.Warnings) == 0 && (len(list.Exchanges) == 0 || list.Exchanges[0].Type != "x-delayed-message") {
 		return &client.Error{Reason: "NOT_FOUND", Message: fmt.Sprintf(
 			"virtual host %q has no delayed exchange %.255q; perdure amqp delayed ls names those with waiting messages", q.vhost, q.exchange)}
@@ -285,10 +286,10 @@ func (v DelayedPurge) inWords() string {
 }
 
 // purgeChosen deletes messages by their durables.
-func purgeChosen(ctx context.Context, c *client.Client, store string, chosen map[string]client.Selection) (deleted uint64, _ error) {
+func purgeChosen(ctx context.Context, c *client.Client, store string, chosen map[string]admin.Selection) (deleted uint64, _ error) {
 	for durable, all := range chosen {
-		for ids := range slices.Chunk(all.IDs, client.MaxPurged) {
-			purged, err := c.Admin().PurgeMessages(ctx, store, durable, client.Selection{IDs: ids, Lineage: all.Lineage})
+		for ids := range slices.Chunk(all.IDs, admin.MaxPurged) {
+			purged, err := admin.New(c).PurgeMessages(ctx, store, durable, admin.Selection{IDs: ids, Lineage: all.Lineage})
 			if err != nil && !errors.Is(err, client.ErrNoSuchDurable) {
 				return deleted, err
 			}
@@ -301,7 +302,7 @@ func purgeChosen(ctx context.Context, c *client.Client, store string, chosen map
 func delayedExchangeNames(p *cli.Program, vhost *string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return completing(p, cmd, prefix, func(ctx context.Context, c *client.Client) ([]string, error) {
-			list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Exchanges, VHost: *vhost, Search: prefix, Limit: usualRows})
+			list, err := amqpview.Ask(ctx, admin.New(c), amqpview.Query{Kind: amqpview.Exchanges, VHost: *vhost, Search: prefix, Limit: usualRows})
 			if err != nil {
 				return nil, err
 			}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
@@ -77,7 +78,7 @@ func purgeCommand(p *cli.Program) *cobra.Command {
 			return *t.Ready, text + aboutLetters(" The %s waiting for room will then enter it.", t.LettersIncoming)
 		},
 		do: func(ctx context.Context, c *client.Client, t target, _ uint64) (uint64, error) {
-			return c.Admin().PurgeDurable(ctx, t.store, t.StoredAs, 0)
+			return admin.New(c).PurgeDurable(ctx, t.store, t.StoredAs, 0)
 		},
 		done: "purged %v: %s",
 	})
@@ -147,7 +148,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 
 // findQueue returns a queue that exists now, with its counts.
 func findQueue(ctx context.Context, c *client.Client, vhost, name string) (target, error) {
-	list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Queues, VHost: vhost, Queue: name, Limit: 1})
+	list, err := amqpview.Ask(ctx, admin.New(c), amqpview.Query{Kind: amqpview.Queues, VHost: vhost, Queue: name, Limit: 1})
 	switch {
 	case err != nil:
 		return target{}, needsAdminister(err)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/rabbit"
 	"github.com/perdure/perdure/realm"
@@ -37,7 +38,7 @@ func (rp *realmPlan) steps() []rabbit.Step {
 
 // planRealm returns the definition that the realm has after the import. logins may be nil.
 func (plan *importPlan) planRealm(ctx context.Context, c *client.Client, b *rabbit.Broker, logins *rabbit.Logins) (*realm.Realm, error) {
-	now, err := c.Admin().GetRealm(ctx, 0)
+	now, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return nil, needsAdminister(err)
 	}
@@ -65,13 +66,13 @@ func (plan *importPlan) planRealm(ctx context.Context, c *client.Client, b *rabb
 
 // storedHashes returns the hashes of the realm's passwords by user. It fails for a caller without write-realm.
 func storedHashes(ctx context.Context, c *client.Client) (map[string]string, error) {
-	_, err := c.Admin().Users(ctx) // the export would also accept the permission backup
+	_, err := admin.New(c).Users(ctx) // the export would also accept the permission backup
 	if errors.Is(err, client.ErrPermissionDenied) {
 		return nil, fmt.Errorf("--users needs the permission write-realm: %w", err)
 	} else if err != nil {
 		return nil, err
 	}
-	users, err := c.Admin().ExportUsers(ctx)
+	users, err := admin.New(c).ExportUsers(ctx)
 	hashes := map[string]string{}
 	for _, u := range users {
 		hashes[u.Name] = u.Hash
@@ -84,7 +85,7 @@ func (rp *realmPlan) extend(ctx context.Context, c *client.Client, present []byt
 	if rp.document, err = realm.SetAccess(definitionName, present, rp.Hosts, rp.Users); err != nil {
 		return cli.Failuref("INVALID_ARGUMENT", "nothing was changed: the realm cannot take the virtual hosts and users of the file: %v", err)
 	}
-	checked, err := c.Admin().PlanRealm(ctx, rp.document, importAuthor)
+	checked, err := admin.New(c).PlanRealm(ctx, rp.document, importAuthor)
 	if err != nil {
 		return err
 	}
@@ -121,7 +122,7 @@ func (rp *realmPlan) apply(ctx context.Context, c *client.Client, done func()) e
 	}
 	for _, s := range rp.Changes {
 		if s.Login != nil {
-			if err := c.Admin().ImportUser(ctx, client.UserHash{Name: s.Name, Hash: s.Login.Hash()}); err != nil {
+			if err := admin.New(c).ImportUser(ctx, admin.UserHash{Name: s.Name, Hash: s.Login.Hash()}); err != nil {
 				return fmt.Errorf("user %q: %w", s.Name, err)
 			}
 		}
@@ -132,7 +133,7 @@ func (rp *realmPlan) apply(ctx context.Context, c *client.Client, done func()) e
 
 // stillHolds returns an error if the definition has changed, or a new user has got a password, while the operator read the plan.
 func (rp *realmPlan) stillHolds(ctx context.Context, c *client.Client) error {
-	now, err := c.Admin().GetRealm(ctx, 0)
+	now, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return err
 	}

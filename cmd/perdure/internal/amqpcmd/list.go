@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/realm"
@@ -170,7 +171,7 @@ func (l listing) command(p *cli.Program) *cobra.Command {
 			q.Sort = "-" + sort
 		}
 		return conn.Work(cmd.Context(), "amqp "+cmd.Name(), func(ctx context.Context, c *client.Client) error {
-			list, err := amqpview.Ask(ctx, c.Admin(), q)
+			list, err := amqpview.Ask(ctx, admin.New(c), q)
 			if err != nil {
 				return err
 			}
@@ -222,7 +223,7 @@ func chooseVHost(p *cli.Program, cmd *cobra.Command, name *string, usage string)
 func queueNames(p *cli.Program, vhost *string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return completing(p, cmd, prefix, func(ctx context.Context, c *client.Client) ([]string, error) {
-			list, err := amqpview.Ask(ctx, c.Admin(), amqpview.Query{Kind: amqpview.Queues, VHost: *vhost, Search: prefix, Limit: usualRows})
+			list, err := amqpview.Ask(ctx, admin.New(c), amqpview.Query{Kind: amqpview.Queues, VHost: *vhost, Search: prefix, Limit: usualRows})
 			if err != nil {
 				return nil, err
 			}

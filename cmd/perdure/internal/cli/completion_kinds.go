@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/contexts"
 	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
@@ -169,12 +170,12 @@ func ofRosters(list func(*client.Admin, context.Context, string) ([]client.Roste
 
 func ofUsers(onlyWithPassword bool) func(*scope) []string {
 	return live(func(ctx context.Context, c *client.Client, _ *scope) ([]string, error) {
-		all, err := c.Admin().Users(ctx)
+		all, err := admin.New(c).Users(ctx)
 		if err != nil {
 			return nil, err
 		}
-		users := slices.DeleteFunc(all.Users, func(u client.User) bool { return onlyWithPassword && !u.Password })
-		return namesOf(users, func(u client.User) string { return u.Name }), nil
+		users := slices.DeleteFunc(all.Users, func(u admin.User) bool { return onlyWithPassword && !u.Password })
+		return namesOf(users, func(u admin.User) string { return u.Name }), nil
 	})
 }
 

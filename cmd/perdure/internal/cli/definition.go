@@ -4,12 +4,13 @@ import (
 	"context"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/realm"
 )
 
 // Definition returns a revision of the realm definition; 0 means the newest. name is its name in errors.
 func Definition(ctx context.Context, c *client.Client, revision uint64, name string) (*realm.Realm, error) {
-	found, err := c.Admin().GetRealm(ctx, revision)
+	found, err := admin.New(c).GetRealm(ctx, revision)
 	if err != nil {
 		return nil, err
 	}

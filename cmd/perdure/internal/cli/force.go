@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -40,7 +41,7 @@ func (f *Force) Run(cmd *cobra.Command, cluster, name string) error {
 		return err
 	}
 	return f.conn.Work(cmd.Context(), cmd.CommandPath(), func(ctx context.Context, c *client.Client) error {
-		plan, err := c.Admin().ForceQuorum(ctx, cluster, f.missing, false)
+		plan, err := admin.New(c).ForceQuorum(ctx, cluster, f.missing, false)
 		if err != nil {
 			return err
 		}
@@ -59,9 +60,9 @@ func (f *Force) Run(cmd *cobra.Command, cluster, name string) error {
 		if err := Consent(f.p, cmd, f.what, name, f.yes); err != nil {
 			return err
 		}
-		var done *client.ForcedQuorum
+		var done *admin.ForcedQuorum
 		if err := f.conn.Await(ctx, Wait{For: "the " + f.what + " to be formed again"}, func(ctx context.Context, _ *Meter) (err error) {
-			done, err = c.Admin().ForceQuorum(ctx, cluster, f.missing, true)
+			done, err = admin.New(c).ForceQuorum(ctx, cluster, f.missing, true)
 			return err
 		}); err != nil {
 			return err
@@ -70,7 +71,7 @@ func (f *Force) Run(cmd *cobra.Command, cluster, name string) error {
 	})
 }
 
-func (f *Force) show(plan *client.ForcedQuorum) {
+func (f *Force) show(plan *admin.ForcedQuorum) {
 	var rows [][]any
 	for _, m := range plan.Members {
 		last := "-"

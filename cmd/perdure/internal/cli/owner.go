@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -46,7 +47,7 @@ func (o *Owner) Name(p *Program) string {
 
 // Check returns an error if another owner holds the lock, so that users need not begin what the servers
 // would refuse. lock may be nil.
-func (o *Owner) Check(p *Program, lock *client.RealmLock) error {
+func (o *Owner) Check(p *Program, lock *admin.RealmLock) error {
 	if lock == nil || o.ignoreLock || lock.Owner == o.Name(p) {
 		return nil
 	}

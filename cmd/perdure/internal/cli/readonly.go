@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -19,7 +19,7 @@ type ReadOnlyResult struct {
 }
 
 // NewReadOnlyResult returns the result for what the servers answered.
-func NewReadOnlyResult(cluster, store string, readOnly bool, s *client.Switched) ReadOnlyResult {
+func NewReadOnlyResult(cluster, store string, readOnly bool, s *admin.Switched) ReadOnlyResult {
 	return ReadOnlyResult{cluster, store, readOnly, s.Until, s.Warnings}
 }
 

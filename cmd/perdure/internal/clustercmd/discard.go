@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -69,7 +70,7 @@ func clusterDiscardCommand(p *cli.Program) *cobra.Command {
 				}
 			}
 			for _, f := range old {
-				if err := c.Admin().DiscardState(ctx, f.Server, f.File); err != nil {
+				if err := admin.New(c).DiscardState(ctx, f.Server, f.File); err != nil {
 					what := fmt.Sprintf("%d of %d files were deleted", len(view.Deleted), len(old))
 					if len(view.Deleted) > 0 {
 						return cli.Incomplete(what, []string{cli.Describe(err).Message})

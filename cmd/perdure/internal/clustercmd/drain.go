@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/realm"
@@ -114,7 +115,7 @@ func move(ctx context.Context, c *client.Client, why, from, to string, edit []cl
 	if err != nil {
 		return nil, "", err
 	}
-	current, err := c.Admin().GetRealm(ctx, 0)
+	current, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return nil, "", err
 	}

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -41,7 +42,7 @@ func clusterLeadCommand(p *cli.Program) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
-		l, err := c.Admin().LeadCluster(ctx, args[0], args[1])
+		l, err := admin.New(c).LeadCluster(ctx, args[0], args[1])
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/storename"
@@ -85,7 +86,7 @@ func clusterRestoreCommand(p *cli.Program) *cobra.Command {
 		if err := loadAll(ctx, p, c, parts, &o, view); err != nil {
 			return err
 		}
-		err = c.Admin().ResumeCluster(ctx, cluster)
+		err = admin.New(c).ResumeCluster(ctx, cluster)
 		view.Suspended = err != nil
 		return err
 	})
@@ -119,7 +120,7 @@ func loadedBefore(ctx context.Context, p *cli.Program, c *client.Client, cluster
 	}
 	meter := NewStateMeter(p, "checked")
 	defer meter.End()
-	l, err := c.Admin().LoadCluster(ctx, cluster, client.LoadRequest{Open: open, DryRun: true, Rename: o.renamed, Progress: meter.Of("")})
+	l, err := admin.New(c).LoadCluster(ctx, cluster, admin.LoadRequest{Open: open, DryRun: true, Rename: o.renamed, Progress: meter.Of("")})
 	return err == nil && l.AlreadyLoaded
 }
 
@@ -228,7 +229,7 @@ func loadAll(ctx context.Context, p *cli.Program, c *client.Client, parts []part
 		return nil
 	}
 	var err error
-	if view.Renamed, err = c.Admin().MarkLoaded(ctx, o.source.server, o.source.file); err != nil {
+	if view.Renamed, err = admin.New(c).MarkLoaded(ctx, o.source.server, o.source.file); err != nil {
 		return fmt.Errorf("the state is loaded, but its file keeps its name: %w", err)
 	}
 	return nil
@@ -242,7 +243,7 @@ func load(ctx context.Context, p *cli.Program, c *client.Client, cluster string,
 	}
 	meter := NewStateMeter(p, "checked")
 	defer meter.End()
-	l, err := c.Admin().LoadCluster(ctx, cluster, client.LoadRequest{
+	l, err := admin.New(c).LoadCluster(ctx, cluster, admin.LoadRequest{
 		Open: open, Replace: o.replace, DryRun: o.dryRun, Rename: o.renamed, Progress: meter.Of(""),
 	})
 	if err != nil {

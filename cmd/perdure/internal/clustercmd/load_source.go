@@ -10,6 +10,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -24,7 +25,7 @@ type stateSource struct {
 
 // opener returns a function that opens the file. The function can be called several times.
 func (s *stateSource) opener(ctx context.Context, c *client.Client) (func() (io.ReadCloser, error), error) {
-	open := func() (io.ReadCloser, error) { return c.Admin().ReadState(ctx, s.server, s.file) }
+	open := func() (io.ReadCloser, error) { return admin.New(c).ReadState(ctx, s.server, s.file) }
 	if s.server != "" {
 		// Report a missing file before the cluster waits for it.
 		if err := probe(open); err != nil {

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/store/statefile"
@@ -163,7 +164,7 @@ func abortLoads(ctx context.Context, c *client.Client, cluster string) error {
 	ended := false
 	var none error
 	for _, name := range names {
-		err := c.Admin().AbortLoad(ctx, name)
+		err := admin.New(c).AbortLoad(ctx, name)
 		switch {
 		case err == nil:
 			ended = true

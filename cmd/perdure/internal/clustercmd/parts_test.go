@@ -16,6 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
@@ -79,7 +80,7 @@ endpoints:
 			t.Fatal(err)
 		}
 	}
-	if _, err := c.Admin().SuspendCluster(ctx, "main"); err != nil {
+	if _, err := admin.New(c).SuspendCluster(ctx, "main"); err != nil {
 		t.Fatal(err)
 	}
 	run(old, clusterSaveCommand, "main")

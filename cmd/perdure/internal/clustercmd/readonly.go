@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -35,7 +36,7 @@ func clusterReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 	}
 	store := cmd.Flags().String("store", "", "only this store")
 	do := func(ctx context.Context, c *client.Client, name string) (cli.ReadOnlyResult, error) {
-		s, err := c.Admin().SetReadOnly(ctx, name, *store, readOnly)
+		s, err := admin.New(c).SetReadOnly(ctx, name, *store, readOnly)
 		if err != nil {
 			return cli.ReadOnlyResult{}, err
 		}

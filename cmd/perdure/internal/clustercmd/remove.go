@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -35,7 +36,7 @@ func DeleteCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	owner := cli.EditFlags(cmd)
 	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
-		removed, err := c.Admin().RemoveServer(ctx, args[0], owner.Options(p)...)
+		removed, err := admin.New(c).RemoveServer(ctx, args[0], owner.Options(p)...)
 		switch {
 		case err != nil:
 			return err

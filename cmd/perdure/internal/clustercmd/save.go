@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -173,7 +174,7 @@ type SavedFile struct {
 	outerMessages, outerPending uint64 // only in the table
 }
 
-func newSavedFile(s *client.SavedState) (SavedFile, error) {
+func newSavedFile(s *admin.SavedState) (SavedFile, error) {
 	var m statefile.Manifest
 	if err := json.Unmarshal(s.Manifest, &m); err != nil {
 		return SavedFile{}, fmt.Errorf("the manifest that server %s sent: %w", s.Server, err)

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -45,7 +46,7 @@ func backUpThere(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	defer meter.End()
 	files := []SavedFile{}
 	err := inTurn(ctx, services, func(service string) error {
-		saved, err := c.Admin().SaveCluster(ctx, cluster, client.SaveRequest{Service: service, Stores: o.stores, Online: true, Progress: meter.Of(service)})
+		saved, err := admin.New(c).SaveCluster(ctx, cluster, admin.SaveRequest{Service: service, Stores: o.stores, Online: true, Progress: meter.Of(service)})
 		if err == nil {
 			var file SavedFile
 			file, err = newSavedFile(saved)

@@ -11,6 +11,7 @@ import (
 	"sync"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/wholefile"
 )
@@ -33,14 +34,14 @@ func saveHere(ctx context.Context, p *cli.Program, c *client.Client, cluster str
 	}()
 	meter := NewStateMeter(p, "saved")
 	defer meter.End()
-	request := client.SaveRequest{
+	request := admin.SaveRequest{
 		Stores: o.stores, Online: o.online, Progress: meter.Of(""),
 		Out: func() (io.Writer, error) { return f, f.Restart() },
 	}
 	if len(o.services) > 0 {
 		request.Service = o.services[0]
 	}
-	saved, err := c.Admin().SaveCluster(ctx, cluster, request)
+	saved, err := admin.New(c).SaveCluster(ctx, cluster, request)
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +87,7 @@ func saveServices(ctx context.Context, p *cli.Program, c *client.Client, cluster
 	defer meter.End()
 	files, errs := make([]SavedFile, len(names)), make([]error, len(names))
 	save := func(i int) {
-		saved, err := c.Admin().SaveCluster(ctx, cluster, client.SaveRequest{Service: names[i], Stores: o.stores, Applied: applied, Progress: meter.Of(names[i])})
+		saved, err := admin.New(c).SaveCluster(ctx, cluster, admin.SaveRequest{Service: names[i], Stores: o.stores, Applied: applied, Progress: meter.Of(names[i])})
 		if err == nil {
 			files[i], err = newSavedFile(saved)
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -33,7 +34,7 @@ func saveServers(ctx context.Context, p *cli.Program, c *client.Client, status *
 		if len(part.services) == 0 {
 			continue
 		}
-		_, err := c.Admin().SuspendCluster(ctx, part.cluster)
+		_, err := admin.New(c).SuspendCluster(ctx, part.cluster)
 		switch {
 		case err == nil:
 			if part.led = true; !cluster.Suspended {
@@ -109,7 +110,7 @@ func resumeAgain(ctx context.Context, c *client.Client, clusters []string) error
 	defer cancel()
 	var errs []error
 	for _, name := range clusters {
-		if err := c.Admin().ResumeCluster(ctx, name); err != nil {
+		if err := admin.New(c).ResumeCluster(ctx, name); err != nil {
 			errs = append(errs, fmt.Errorf("cluster %s may still be suspended; perdure cluster resume %s: %w", name, name, err))
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -169,9 +170,9 @@ func siteSwitchCommand(p *cli.Program) *cobra.Command {
 			}
 			return switchLacks(all, args[0])
 		}
-		var done *client.SiteSwitch
+		var done *admin.SiteSwitch
 		if err := conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
-			done, err = c.Admin().SwitchSite(ctx, args[0], *cluster, owner.Options(p)...)
+			done, err = admin.New(c).SwitchSite(ctx, args[0], *cluster, owner.Options(p)...)
 			return err
 		}); err != nil {
 			return err
@@ -227,7 +228,7 @@ func siteReleaseCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	cluster := cmd.Flags().String("cluster", "", "only this cluster")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, args []string) error {
-		done, err := c.Admin().ReleaseSite(ctx, args[0], *cluster)
+		done, err := admin.New(c).ReleaseSite(ctx, args[0], *cluster)
 		if err != nil {
 			return err
 		}

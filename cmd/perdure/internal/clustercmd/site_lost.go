@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/usertext"
@@ -45,10 +46,10 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 		if err := q.complete(ctx, c); err != nil {
 			return err
 		}
-		var report *client.LostReport
+		var report *admin.LostReport
 		var found SiteRecovery
 		err := format.print(p, func(w *portable.Writer) (err error) {
-			report, err = c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
+			report, err = admin.New(c).LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
 				found.count(l)
 				r := &portable.Record{Store: l.Store, Durables: l.Durables, ID: l.ID, Stamp: l.Stamp, Message: l.Message}
 				if l.Recoverable {
@@ -83,7 +84,7 @@ type SiteRecovery struct {
 	Stores    []*StoreRecovery `json:"stores"`
 	Warnings  []string         `json:"warnings,omitempty"`
 	// LeftOut is part of the plan. Definitions has the lost queues, exchanges and bindings, as input for amqp import.
-	LeftOut     []client.LeftOut      `json:"left_out,omitempty"`
+	LeftOut     []admin.LeftOut       `json:"left_out,omitempty"`
 	Definitions *amqptool.Definitions `json:"definitions,omitempty"`
 }
 
@@ -212,7 +213,7 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		r := &SiteRecovery{DryRun: *dryRun, Stores: []*StoreRecovery{}, Definitions: q.definitions}
-		report, err := c.Admin().LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
+		report, err := admin.New(c).LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
 			r.count(l)
 			return nil
 		})
@@ -237,12 +238,12 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		}
 		if stores {
 			q.Promotion = max(q.Promotion, r.Promotion)
-			if left, err = r.run(ctx, c.Admin(), q.LostQuery); err != nil {
+			if left, err = r.run(ctx, admin.New(c), q.LostQuery); err != nil {
 				return fmt.Errorf("%w; repeat the command, which stores nothing twice", err)
 			}
 		}
 		if !*dryRun && len(left) == 0 {
-			if err := c.Admin().MarkRecovered(ctx, q.LostQuery); err != nil {
+			if err := admin.New(c).MarkRecovered(ctx, q.LostQuery); err != nil {
 				left = []string{"the check at the end has failed: " + cli.Describe(err).Message}
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/realm"
@@ -19,7 +20,7 @@ const namedDefinitions = 10
 
 // lostQuery selects lost messages.
 type lostQuery struct {
-	client.LostQuery
+	admin.LostQuery
 	without []string
 
 	// complete sets these.
@@ -40,8 +41,8 @@ func lostFlags(cmd *cobra.Command) *lostQuery {
 }
 
 // losses compares the virtual hosts of both sites.
-func (q *lostQuery) losses(ctx context.Context, c *client.Client) (*amqptool.Definitions, client.LostTargets, error) {
-	old, err := c.Admin().LostTopologies(ctx, q.LostQuery)
+func (q *lostQuery) losses(ctx context.Context, c *client.Client) (*amqptool.Definitions, admin.LostTargets, error) {
+	old, err := admin.New(c).LostTopologies(ctx, q.LostQuery)
 	r := &realm.Realm{}
 	if err == nil && len(old) > 0 {
 		r, err = cli.Definition(ctx, c, 0, "the realm definition")
@@ -59,19 +60,19 @@ func (q *lostQuery) complete(ctx context.Context, c *client.Client) error {
 		q.definitions = d
 	}
 	for _, name := range q.without {
-		targets = append(targets, client.LostTarget{Store: q.Store, Name: name})
+		targets = append(targets, admin.LostTarget{Store: q.Store, Name: name})
 	}
 	q.Targets, q.unread = &targets, err
 	return ctx.Err()
 }
 
 // notes returns those of a report, and what the command has found itself.
-func (q *lostQuery) notes(report *client.LostReport) []string {
+func (q *lostQuery) notes(report *admin.LostReport) []string {
 	notes := report.Notes
 	if q.unread != nil {
 		notes = append(notes, "lost and temporary AMQP queues are not known: "+cli.Describe(q.unread).Message)
 	}
-	if len(q.without) > 0 && !slices.ContainsFunc(report.LeftOut, func(l client.LeftOut) bool { return l.Why == "given-up" }) {
+	if len(q.without) > 0 && !slices.ContainsFunc(report.LeftOut, func(l admin.LeftOut) bool { return l.Why == "given-up" }) {
 		notes = append(notes, "--without leaves nothing out for "+strings.Join(q.without, ", "))
 	}
 	if q.definitions == nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -20,12 +21,12 @@ const longestWait = 40 * time.Second
 
 // recoverer is the part of client.Admin that a recovery uses.
 type recoverer interface {
-	LostMessages(context.Context, client.LostQuery, func(*client.LostMessage) error) (*client.LostReport, error)
+	LostMessages(context.Context, admin.LostQuery, func(*client.LostMessage) error) (*admin.LostReport, error)
 	Recover(context.Context, *client.Recovery, []*client.LostMessage) error
 }
 
 // run reads the lost messages once, and gives them to their stores. It returns why some may be left. A store that refuses holds up no other.
-func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q client.LostQuery) (left []string, err error) {
+func (r *SiteRecovery) run(ctx context.Context, admin recoverer, q admin.LostQuery) (left []string, err error) {
 	var waiting []*client.LostMessage
 	size, refused := 0, map[string]string{}
 	flush := func() (err error) {

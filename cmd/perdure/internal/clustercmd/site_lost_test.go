@@ -7,13 +7,14 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
 // unevenStores have lost one message each. Their names say how they take it.
 type unevenStores struct{ t *testing.T }
 
-func (s unevenStores) LostMessages(_ context.Context, q client.LostQuery, each func(*client.LostMessage) error) (*client.LostReport, error) {
+func (s unevenStores) LostMessages(_ context.Context, q admin.LostQuery, each func(*client.LostMessage) error) (*admin.LostReport, error) {
 	for _, name := range []string{"full", "no-disk", "silent", "well"} {
 		if q.Store != "" && q.Store != name {
 			continue
@@ -26,7 +27,7 @@ func (s unevenStores) LostMessages(_ context.Context, q client.LostQuery, each f
 			s.t.Error("a server would have ended the stream")
 		}
 	}
-	return &client.LostReport{}, nil
+	return &admin.LostReport{}, nil
 }
 
 func (unevenStores) Recover(ctx context.Context, r *client.Recovery, _ []*client.LostMessage) error {
@@ -46,7 +47,7 @@ func (unevenStores) Recover(ctx context.Context, r *client.Recovery, _ []*client
 func TestRecoveryWaitsForNoStoreForEver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var r SiteRecovery
-		left, err := r.run(t.Context(), unevenStores{t}, client.LostQuery{})
+		left, err := r.run(t.Context(), unevenStores{t}, admin.LostQuery{})
 		if err != nil || len(left) != 3 || r.store("full").NoRoom != 1 || r.store("well").Stored != 1 {
 			t.Errorf("%v; left: %q; %+v", err, left, r.store("well"))
 		}

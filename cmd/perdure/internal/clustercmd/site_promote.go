@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/usertext"
@@ -42,7 +43,7 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 	dryRun := cmd.Flags().Bool("dry-run", false, "only show what each cluster would continue with")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
 		site := args[0]
-		plan, err := c.Admin().PlanClusterPromotion(ctx, site, *cluster)
+		plan, err := admin.New(c).PlanClusterPromotion(ctx, site, *cluster)
 		switch {
 		case err != nil:
 			return err
@@ -53,17 +54,17 @@ func sitePromoteCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 		}
-		if i := slices.IndexFunc(plan.Clusters, func(c client.PromotedCluster) bool { return c.NeedsRelease != "" }); i >= 0 && !*release {
+		if i := slices.IndexFunc(plan.Clusters, func(c admin.PromotedCluster) bool { return c.NeedsRelease != "" }); i >= 0 && !*release {
 			return cli.Failuref("SITE_REFUSED", "nothing was changed: cluster %s: %s; start the other site if you can, or add --release to accept that",
 				cli.Cell(plan.Clusters[i].Cluster), usertext.Shown(plan.Clusters[i].NeedsRelease))
 		}
 		if err := cli.Consent(p, cmd, "realm", plan.Realm, *yes); err != nil {
 			return err
 		}
-		var done *client.Promotion
+		var done *admin.Promotion
 		wait := cli.Wait{For: "the clusters to serve in site " + cli.Cell(site), Usual: time.Hour}
 		if err := conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
-			done, err = c.Admin().PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
+			done, err = admin.New(c).PromoteCluster(ctx, site, *cluster, plan.Realm, *release)
 			return err
 		}); err != nil {
 			return partlyPromoted(err, site, *cluster)
@@ -93,7 +94,7 @@ func partlyPromoted(err error, site, cluster string) error {
 }
 
 // printPromotion says what a promotion would keep and lose.
-func printPromotion(l *layout, site string, plan *client.Promotion) {
+func printPromotion(l *layout, site string, plan *admin.Promotion) {
 	defer l.end()
 	var rows [][]any
 	for _, c := range plan.Clusters {
@@ -126,7 +127,7 @@ func printPromotion(l *layout, site string, plan *client.Promotion) {
 	for _, warning := range plan.Warnings {
 		l.say("warning: %s", usertext.Shown(warning))
 	}
-	if slices.ContainsFunc(plan.Clusters, func(c client.PromotedCluster) bool { return !c.UnlessReleasedAfter.IsZero() }) {
+	if slices.ContainsFunc(plan.Clusters, func(c admin.PromotedCluster) bool { return !c.UnlessReleasedAfter.IsZero() }) {
 		l.say("warning: a site that is cut off does not learn of perdure site release; after one, all later changes are lost")
 	}
 	l.say("warning: if the other site still runs, with standby: async or after perdure site release, this splits the brain")

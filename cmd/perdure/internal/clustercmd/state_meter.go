@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -18,7 +18,7 @@ type StateMeter struct {
 	what  string     // the verb for the counted bytes, such as "saved"
 
 	mu      sync.Mutex
-	files   map[string]client.StateProgress
+	files   map[string]admin.StateProgress
 	loading bool
 	began   time.Time // start of the present phase
 	base    uint64    // bytes that were done at that time
@@ -29,12 +29,12 @@ type StateMeter struct {
 // NewStateMeter returns a meter. It shows the verb what, such as "saved".
 func NewStateMeter(p *cli.Program, what string) *StateMeter {
 	now := time.Now()
-	return &StateMeter{w: p.Stderr, meter: p.Meter(cli.Step{What: what}), what: what, files: map[string]client.StateProgress{}, began: now, shown: now}
+	return &StateMeter{w: p.Stderr, meter: p.Meter(cli.Step{What: what}), what: what, files: map[string]admin.StateProgress{}, began: now, shown: now}
 }
 
 // Of returns the function that reports the progress of one of the files.
-func (m *StateMeter) Of(file string) func(client.StateProgress) {
-	return func(now client.StateProgress) {
+func (m *StateMeter) Of(file string) func(admin.StateProgress) {
+	return func(now admin.StateProgress) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		m.files[file] = now
@@ -64,7 +64,7 @@ func (m *StateMeter) step() cli.Step {
 }
 
 // sum adds up all files.
-func (m *StateMeter) sum() (sum client.StateProgress) {
+func (m *StateMeter) sum() (sum admin.StateProgress) {
 	for _, f := range m.files {
 		sum.Bytes, sum.Messages, sum.TotalMessages = sum.Bytes+f.Bytes, sum.Messages+f.Messages, sum.TotalMessages+f.TotalMessages
 	}

@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -17,7 +17,7 @@ func TestStateMeter(t *testing.T) {
 		var out strings.Builder
 		m := NewStateMeter((&cli.Program{Stderr: &out}), "checked")
 		tell := m.Of("")
-		for _, now := range []client.StateProgress{
+		for _, now := range []admin.StateProgress{
 			{Bytes: 1 << 20},
 			{Bytes: 1 << 20, Loading: true},
 			{Bytes: 3 << 20, Loading: true},

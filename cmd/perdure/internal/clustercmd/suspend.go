@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -34,7 +35,7 @@ func (d SuspendResult) String() string {
 // Suspend suspends a cluster, and waits until its messages are settled or the grace has ended. If the time
 // is too short for that, the error names the cluster's suspend_grace.
 func Suspend(ctx context.Context, c *client.Client, name string) (SuspendResult, error) {
-	s, err := c.Admin().SuspendCluster(ctx, name)
+	s, err := admin.New(c).SuspendCluster(ctx, name)
 	if errors.Is(err, context.DeadlineExceeded) {
 		err = suspending(ctx, c, name, err)
 	}
@@ -63,7 +64,7 @@ func suspending(ctx context.Context, c *client.Client, name string, err error) e
 }
 
 func resumeCluster(ctx context.Context, c *client.Client, name string) (SuspendResult, error) {
-	return SuspendResult{Name: name}, c.Admin().ResumeCluster(ctx, name)
+	return SuspendResult{Name: name}, admin.New(c).ResumeCluster(ctx, name)
 }
 
 // clustersAtOnce limits how many clusters --all suspends or resumes at a time. Suspending one can

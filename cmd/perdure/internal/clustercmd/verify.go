@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -31,7 +32,7 @@ func clusterVerifyCommand(p *cli.Program) *cobra.Command {
 				return err
 			}
 		}
-		all := client.Verification{Whole: true, Replicas: []client.VerifiedReplica{}}
+		all := admin.Verification{Whole: true, Replicas: []admin.VerifiedReplica{}}
 		for _, name := range names {
 			v, err := verifyCluster(ctx, p, c, name)
 			if err != nil {
@@ -47,15 +48,15 @@ func clusterVerifyCommand(p *cli.Program) *cobra.Command {
 	})
 }
 
-func verifyCluster(ctx context.Context, p *cli.Program, c *client.Client, name string) (*client.Verification, error) {
+func verifyCluster(ctx context.Context, p *cli.Program, c *client.Client, name string) (*admin.Verification, error) {
 	meter := p.Meter(cli.Step{What: "verifying " + cli.Cell(name)})
 	defer meter.End()
-	return c.Admin().VerifyCluster(ctx, name, func(v *client.Verification) {
+	return admin.New(c).VerifyCluster(ctx, name, func(v *admin.Verification) {
 		meter.Update(func(s *cli.Step) { s.Done, s.Total = v.Bytes() })
 	})
 }
 
-func printVerification(l *layout, replicas []client.VerifiedReplica) {
+func printVerification(l *layout, replicas []admin.VerifiedReplica) {
 	for _, r := range replicas {
 		found := fmt.Sprintf("%s read, %s repaired", cli.BytesText(r.Bytes), cli.Grouped(r.Repaired))
 		switch {

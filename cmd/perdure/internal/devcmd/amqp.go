@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/amqpcmd"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
@@ -109,7 +110,7 @@ func withVirtualHost(f *realmcmd.File) (*realmcmd.File, error) {
 
 // addVirtualHost adds the virtual host / to the present definition, unless that has one.
 func addVirtualHost(ctx context.Context, c *client.Client) error {
-	now, err := c.Admin().GetRealm(ctx, 0)
+	now, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return err
 	}

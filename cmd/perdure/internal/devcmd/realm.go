@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
 	"github.com/perdure/perdure/internal/firstrealm"
@@ -117,7 +118,7 @@ func (d *dev) establish(ctx context.Context, given *realmcmd.File) (*realm.Realm
 // applyDefault applies a definition unless the servers have one from an earlier dev. It asks first,
 // because that realm may be read-only, locked or suspended.
 func applyDefault(ctx context.Context, c *client.Client, document string) error {
-	if r, err := c.Admin().GetRealm(ctx, 0); err == nil && r.Revision > 0 {
+	if r, err := admin.New(c).GetRealm(ctx, 0); err == nil && r.Revision > 0 {
 		return nil
 	}
 	_, err := c.Admin().ApplyRealm(ctx, []byte(document), firstrealm.OfDev, client.IfRevision(0))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/realmcmd"
 	"github.com/perdure/perdure/internal/certs"
@@ -176,7 +177,7 @@ func checkRights(f *realmcmd.File) error {
 
 // addUsers gives the users their passwords, unless they have one already.
 func (s *security) addUsers(ctx context.Context, c *client.Client) error {
-	there, err := c.Admin().Users(ctx)
+	there, err := admin.New(c).Users(ctx)
 	if err != nil {
 		return err
 	}
@@ -192,7 +193,7 @@ func (s *security) addUsers(ctx context.Context, c *client.Client) error {
 		if err != nil {
 			return err
 		}
-		if _, err := c.Admin().AddUser(ctx, user, password); err != nil {
+		if _, err := admin.New(c).AddUser(ctx, user, password); err != nil {
 			return err
 		}
 	}
@@ -201,7 +202,7 @@ func (s *security) addUsers(ctx context.Context, c *client.Client) error {
 
 // addRights adds the section security to a definition of an earlier dev that has none.
 func addRights(ctx context.Context, c *client.Client) error {
-	now, err := c.Admin().GetRealm(ctx, 0)
+	now, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return err
 	}

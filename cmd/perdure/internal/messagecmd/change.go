@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -99,7 +100,7 @@ func findChangeable(ctx context.Context, c *client.Client, where, name string) (
 	} else if unknown != nil {
 		return "", nil, err
 	}
-	if endpoint = endpointWith(ctx, c.Admin(), where, name, func(t realm.Template) bool { return t.Name == made.Template }); endpoint != "" {
+	if endpoint = endpointWith(ctx, admin.New(c), where, name, func(t realm.Template) bool { return t.Name == made.Template }); endpoint != "" {
 		d, err = c.ChangeDurable(ctx, endpoint, name)
 	}
 	return endpoint, d, err

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -35,7 +36,7 @@ func clientListCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure client ls\n  perdure client ls -o json",
 		Args:    cli.NoArgs,
 	}
-	return calling(cmd, func(ctx context.Context, a *client.Admin, _ []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, _ []string, output cli.Format) error {
 		list, err := a.Clients(ctx)
 		if err != nil && len(list) == 0 {
 			return err
@@ -128,7 +129,7 @@ func clientDisconnectCommand(p *cli.Program) *cobra.Command {
 		},
 	}
 	out := cmd.Flags().Duration("for", 0, "keep the client out for this time")
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		if *out < 0 {
 			return cli.Usagef(cmd, "--for %v: it cannot be negative", *out)
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/gateway/amqp/amqpview"
 	"github.com/perdure/perdure/internal/usertext"
@@ -99,7 +100,7 @@ func noLetters(p *cli.Program, store string, which client.Letters, output cli.Fo
 
 // withIDs calls do, and fails if an id names no letter. It calls do as long as one of the letters exists,
 // so that a command which has ended halfway can be repeated.
-func (o *letterFlags) withIDs(ctx context.Context, a *client.Admin, store string, do func() error) error {
+func (o *letterFlags) withIDs(ctx context.Context, a *admin.Client, store string, do func() error) error {
 	if len(o.which.IDs) == 0 {
 		return do()
 	}
@@ -368,8 +369,8 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
-			return o.withIDs(ctx, c.Admin(), args[0], func() error {
-				return redrive(ctx, p, c.Admin(), args[0], o.which, *to, *output)
+			return o.withIDs(ctx, admin.New(c), args[0], func() error {
+				return redrive(ctx, p, admin.New(c), args[0], o.which, *to, *output)
 			})
 		})
 	}
@@ -377,7 +378,7 @@ func redriveCommand(p *cli.Program) *cobra.Command {
 }
 
 // redrive sends letters back, or to an endpoint, and prints the result.
-func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, to string, output cli.Format) error {
+func redrive(ctx context.Context, p *cli.Program, a *admin.Client, store string, which client.Letters, to string, output cli.Format) error {
 	if to != "" {
 		if err := checkWanted(ctx, p, a, to); err != nil {
 			return err
@@ -415,7 +416,7 @@ func redrive(ctx context.Context, p *cli.Program, a *client.Admin, store string,
 
 // checkWanted is for letters that are published to an endpoint. It refuses if the store would keep none, and warns
 // if some may stay.
-func checkWanted(ctx context.Context, p *cli.Program, a *client.Admin, endpoint string) error {
+func checkWanted(ctx context.Context, p *cli.Program, a *admin.Client, endpoint string) error {
 	r, err := definition(ctx, a)
 	if err != nil {
 		return err
@@ -490,8 +491,8 @@ func purgeLettersCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.Work(cmd.Context(), "deadletter", func(ctx context.Context, c *client.Client) error {
-			return o.withIDs(ctx, c.Admin(), args[0], func() error {
-				return purgeLetters(ctx, p, c.Admin(), args[0], o.which, *yes, *dryRun, *output)
+			return o.withIDs(ctx, admin.New(c), args[0], func() error {
+				return purgeLetters(ctx, p, admin.New(c), args[0], o.which, *yes, *dryRun, *output)
 			})
 		})
 	}
@@ -499,7 +500,7 @@ func purgeLettersCommand(p *cli.Program) *cobra.Command {
 }
 
 // purgeLetters deletes letters, and prints the result. Without yes, it asks first.
-func purgeLetters(ctx context.Context, p *cli.Program, a *client.Admin, store string, which client.Letters, yes, dryRun bool, output cli.Format) error {
+func purgeLetters(ctx context.Context, p *cli.Program, a *admin.Client, store string, which client.Letters, yes, dryRun bool, output cli.Format) error {
 	n := uint64(0)
 	if !yes || dryRun {
 		count, end := progress(p, "counted", 0)

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
@@ -22,10 +23,10 @@ type DestroyedView struct {
 	Subscribers uint64 `json:"subscribers"`
 	Spared      uint64 `json:"spared,omitempty"` // messages that subscribers held before a purge that spares them
 
-	spares   bool             // the durable has the rule spare_held
-	last     message.ID       // that is deleted
-	which    client.Selection // without IDs, the command deletes all up to last
-	durables uint64           // of the store
+	spares   bool            // the durable has the rule spare_held
+	last     message.ID      // that is deleted
+	which    admin.Selection // without IDs, the command deletes all up to last
+	durables uint64          // of the store
 }
 
 func (v *DestroyedView) name() string {
@@ -61,9 +62,9 @@ func (v *DestroyedView) sparing() string {
 // destruction is what a command deletes.
 type destruction struct {
 	// find says what there is to delete in a store or, with a second name, in a durable.
-	find func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error)
+	find func(ctx context.Context, a *admin.Client, names []string) (*DestroyedView, error)
 	tell func(*DestroyedView) string
-	do   func(context.Context, *client.Admin, *DestroyedView) (messages uint64, err error)
+	do   func(context.Context, *admin.Client, *DestroyedView) (messages uint64, err error)
 	done string // format of the result, for the name and the messages
 }
 
@@ -75,7 +76,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 	yes := cli.YesFlag(cmd)
 	dryRun := cmd.Flags().Bool("dry-run", false, "only say what would be deleted")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		list, err := d.findAll(ctx, c.Admin(), args)
+		list, err := d.findAll(ctx, admin.New(c), args)
 		if err != nil {
 			return err
 		}
@@ -98,7 +99,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 				break
 			}
 			meter.Update(func(s *cli.Step) { *s = cli.Step{What: "deleting " + v.held(), Note: v.name()} })
-			if v.Messages, err = d.do(ctx, c.Admin(), v); err != nil {
+			if v.Messages, err = d.do(ctx, admin.New(c), v); err != nil {
 				err, ended = fmt.Errorf("%s: %w", v.name(), err), i
 				break
 			}
@@ -107,7 +108,7 @@ func destroying(p *cli.Program, cmd *cobra.Command, d destruction) *cobra.Comman
 	})
 }
 
-func (d *destruction) findAll(ctx context.Context, a *client.Admin, args []string) ([]*DestroyedView, error) {
+func (d *destruction) findAll(ctx context.Context, a *admin.Client, args []string) ([]*DestroyedView, error) {
 	targets := [][]string{args}
 	if len(args) > 1 {
 		targets = nil

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/health"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/queuename"
@@ -70,7 +71,7 @@ func durableListCommand(p *cli.Program) *cobra.Command {
 		},
 	}
 	prefix := cmd.Flags().String("prefix", "", "only durables whose names begin so")
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		var missing error
 		stores := args
 		if len(args) == 0 {
@@ -127,12 +128,12 @@ func durableShowCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure durable show default d\n  perdure durable show default d -o json",
 		Args:    namesOf("STORE", "DURABLE"),
 	}
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		return showDurable(ctx, p, a, args[0], args[1], output)
 	})
 }
 
-func showDurable(ctx context.Context, p *cli.Program, a *client.Admin, store, name string, output cli.Format) error {
+func showDurable(ctx context.Context, p *cli.Program, a *admin.Client, store, name string, output cli.Format) error {
 	d, err := a.Durable(ctx, store, name)
 	if err != nil {
 		return err
@@ -285,7 +286,7 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 	typeFlag(cmd, &kind, "standard", "standard, shared, last-value or map")
 	match := cmd.Flags().String("match", "", "only messages that match, a JSON object")
 	given := ruleFlag(cmd, "a rule of the durable's own")
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		wanted, known := durableKinds[strings.ToLower(kind)]
 		if !known {
 			return cli.Usagef(cmd, "--type %q: it must be standard, shared, last-value or map", kind)
@@ -331,7 +332,7 @@ func durableCreateCommand(p *cli.Program) *cobra.Command {
 
 // endpointWith returns the endpoint through which a durable of a store is created or changed. It prefers one that reaches
 // the durable and has a template that suits it. It returns "" if there is none, or if an endpoint has the store's name.
-func endpointWith(ctx context.Context, a *client.Admin, store, durable string, suits func(realm.Template) bool) (endpoint string) {
+func endpointWith(ctx context.Context, a *admin.Client, store, durable string, suits func(realm.Template) bool) (endpoint string) {
 	r, err := definition(ctx, a)
 	if err != nil || endpointNamed(r, store) != nil {
 		return ""
@@ -354,7 +355,7 @@ func endpointWith(ctx context.Context, a *client.Admin, store, durable string, s
 }
 
 // findDurable says what a durable has to lose, and describes it.
-func findDurable(ctx context.Context, a *client.Admin, args []string) (*DestroyedView, *client.DurableInfo, error) {
+func findDurable(ctx context.Context, a *admin.Client, args []string) (*DestroyedView, *client.DurableInfo, error) {
 	d, err := a.Durable(ctx, args[0], args[1])
 	if err != nil {
 		return nil, nil, err
@@ -373,7 +374,7 @@ func durableDeleteCommand(p *cli.Program) *cobra.Command {
 		Args:    namesOf("STORE", "DURABLE..."),
 	}
 	return destroying(p, cmd, destruction{
-		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+		find: func(ctx context.Context, a *admin.Client, names []string) (*DestroyedView, error) {
 			v, d, err := findDurable(ctx, a, names)
 			if err == nil && !d.Dynamic {
 				if r, err := definition(ctx, a); err == nil && r.VirtualStores()[d.Store] != nil {
@@ -393,7 +394,7 @@ func durableDeleteCommand(p *cli.Program) *cobra.Command {
 			}
 			return text
 		},
-		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+		do: func(ctx context.Context, a *admin.Client, v *DestroyedView) (uint64, error) {
 			return v.Messages, a.DeleteDurable(ctx, v.Store, v.Durable)
 		},
 		done: "%s is deleted, with %s",
@@ -414,8 +415,8 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		Args: namesOf("STORE", "DURABLE..."),
 	}
 	until := cmd.Flags().String("until-id", "", "keep the messages behind this id")
-	selected := idsFlag(p, cmd, client.MaxPurged)
-	var which client.Selection
+	selected := idsFlag(p, cmd, admin.MaxPurged)
+	var which admin.Selection
 	cmd.PreRunE = func(cmd *cobra.Command, _ []string) (err error) {
 		if cmd.Flags().Changed("ids") && cmd.Flags().Changed("until-id") {
 			return cli.Usagef(cmd, "give either --ids or --until-id")
@@ -426,7 +427,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 		return notEmpty(cmd, "until-id")
 	}
 	return destroying(p, cmd, destruction{
-		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+		find: func(ctx context.Context, a *admin.Client, names []string) (*DestroyedView, error) {
 			if len(which.IDs) > 0 {
 				return findSelected(ctx, a, names, which)
 			}
@@ -448,7 +449,7 @@ func durablePurgeCommand(p *cli.Program) *cobra.Command {
 			}
 			return fmt.Sprintf("This deletes %s from %s, for good.%s", v.held(), v.name(), cmp.Or(v.sparing(), v.subscribers()))
 		},
-		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+		do: func(ctx context.Context, a *admin.Client, v *DestroyedView) (uint64, error) {
 			if len(v.which.IDs) > 0 {
 				purged, err := a.PurgeMessages(ctx, v.Store, v.Durable, v.which)
 				return purged.Messages, err
@@ -492,7 +493,7 @@ func durablePauseCommand(p *cli.Program, pause bool) *cobra.Command {
 		cmd.Long = "Delivers nothing from the durable until perdure durable resume, also after a restart or with another leader.\n" +
 			"Subscribers stay connected, and can acknowledge the messages that they hold. The durable keeps new messages."
 	}
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		do, done := a.ResumeDurable, "delivers again"
 		if pause {
 			do, done = a.PauseDurable, "is paused"

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
@@ -126,10 +127,10 @@ func matcherOf(cmd *cobra.Command, match string, subjects []string) (string, err
 }
 
 // calling completes a command that asks servers and prints a result.
-func calling(cmd *cobra.Command, do func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error) *cobra.Command {
+func calling(cmd *cobra.Command, do func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
-		return do(ctx, c.Admin(), args, *output)
+		return do(ctx, admin.New(c), args, *output)
 	})
 }

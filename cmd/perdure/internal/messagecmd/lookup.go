@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 )
@@ -16,7 +17,7 @@ import (
 const mostCompared = 10_000
 
 // definition returns the newest realm definition.
-func definition(ctx context.Context, a *client.Admin) (*realm.Realm, error) {
+func definition(ctx context.Context, a *admin.Client) (*realm.Realm, error) {
 	found, err := a.GetRealm(ctx, 0)
 	if err != nil {
 		return nil, err
@@ -34,7 +35,7 @@ func endpointNamed(r *realm.Realm, name string) *realm.Endpoint {
 
 // clusterOf returns the name of the cluster of a store. It needs no leader.
 func clusterOf(ctx context.Context, c *client.Client, store string) (string, error) {
-	r, err := definition(ctx, c.Admin())
+	r, err := definition(ctx, admin.New(c))
 	if err != nil {
 		return "", err
 	}
@@ -50,7 +51,7 @@ func clusterOf(ctx context.Context, c *client.Client, store string) (string, err
 
 // durableBehind describes the durable that a subscriber would get from an endpoint. It returns nil if it cannot tell,
 // for example because the user may not read the realm.
-func durableBehind(ctx context.Context, a *client.Admin, endpoint, durable, subscriber string) (*client.DurableInfo, error) {
+func durableBehind(ctx context.Context, a *admin.Client, endpoint, durable, subscriber string) (*client.DurableInfo, error) {
 	r, err := definition(ctx, a)
 	if err != nil {
 		return nil, unreachable(err)
@@ -82,7 +83,7 @@ func unreachable(err error) error {
 
 // similarDurable returns another durable of an endpoint that the user may have meant, or "".
 func similarDurable(ctx context.Context, c *client.Client, endpoint, name string) string {
-	r, err := definition(ctx, c.Admin())
+	r, err := definition(ctx, admin.New(c))
 	if err != nil {
 		return ""
 	}

@@ -10,12 +10,13 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/message"
 )
 
 // findPurged says what a purge up to an id deletes from a durable. whole says that the durable has no later message.
-func findPurged(ctx context.Context, a *client.Admin, names []string, last message.ID, whole bool) (*DestroyedView, error) {
+func findPurged(ctx context.Context, a *admin.Client, names []string, last message.ID, whole bool) (*DestroyedView, error) {
 	v, d, err := findDurable(ctx, a, names)
 	if err != nil {
 		return nil, err
@@ -32,22 +33,22 @@ func findPurged(ctx context.Context, a *client.Admin, names []string, last messa
 
 // findSelected counts the selected messages that a durable has. The view keeps the lineage of that moment,
 // because the user may take long to agree.
-func findSelected(ctx context.Context, a *client.Admin, names []string, which client.Selection) (*DestroyedView, error) {
+func findSelected(ctx context.Context, a *admin.Client, names []string, which admin.Selection) (*DestroyedView, error) {
 	v, _, err := findDurable(ctx, a, names)
 	if err != nil {
 		return nil, err
 	}
 	which.DryRun = true
 	found, err := a.PurgeMessages(ctx, v.Store, v.Durable, which)
-	v.Messages, v.Bytes, v.which = found.Messages, 0, client.Selection{IDs: which.IDs, Lineage: found.Lineage}
+	v.Messages, v.Bytes, v.which = found.Messages, 0, admin.Selection{IDs: which.IDs, Lineage: found.Lineage}
 	return v, err
 }
 
 // idsFlag adds --ids, which names at most so many messages. The command calls the returned function before it runs. The
 // selection is empty without the flag.
-func idsFlag(p *cli.Program, cmd *cobra.Command, most int) func() (client.Selection, error) {
+func idsFlag(p *cli.Program, cmd *cobra.Command, most int) func() (admin.Selection, error) {
 	ids := cmd.Flags().StringArray("ids", nil, "delete only these messages: ids, ranges or versions, with commas between")
-	return func() (which client.Selection, err error) {
+	return func() (which admin.Selection, err error) {
 		if cmd.Flags().Changed("ids") {
 			if which, err = parseSelection(*ids, most); err != nil {
 				err = cli.Usagef(cmd, "--ids: %v", err)
@@ -63,7 +64,7 @@ func idsFlag(p *cli.Program, cmd *cobra.Command, most int) func() (client.Select
 }
 
 // parseSelection reads the values of --ids: ids, ranges and versions, with commas between them.
-func parseSelection(values []string, most int) (which client.Selection, err error) {
+func parseSelection(values []string, most int) (which admin.Selection, err error) {
 	for entry := range strings.SplitSeq(strings.Join(values, ","), ",") {
 		first, last, lineage, ok := parseEntry(strings.TrimSpace(entry))
 		switch {

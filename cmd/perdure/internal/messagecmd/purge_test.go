@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func TestParseSelection(t *testing.T) {
@@ -19,7 +19,7 @@ func TestParseSelection(t *testing.T) {
 		{"3@00000000000000ff,4@00000000000000fe", "another lineage"},
 		{"1-10001", "more than 10000"}, {"1-10000,10002", "more than 10000"}, {"1-1:1", "more than 10000"}, {"1-18446744073709551615", "more than 10000"},
 	} {
-		which, err := parseSelection(c[:1], client.MaxPurged)
+		which, err := parseSelection(c[:1], admin.MaxPurged)
 		got := fmt.Sprintf("%v %x", which.IDs, which.Lineage)
 		if err != nil {
 			got = err.Error()
@@ -28,7 +28,7 @@ func TestParseSelection(t *testing.T) {
 			t.Errorf("%q gives %.100s, want %s", c[0], got, c[1])
 		}
 	}
-	if which, err := parseSelection([]string{"1-9999", "20000"}, client.MaxPurged); err != nil || len(which.IDs) != client.MaxPurged {
+	if which, err := parseSelection([]string{"1-9999", "20000"}, admin.MaxPurged); err != nil || len(which.IDs) != admin.MaxPurged {
 		t.Errorf("%d ids: %v", len(which.IDs), err)
 	}
 }

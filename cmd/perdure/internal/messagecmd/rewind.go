@@ -7,7 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -22,7 +22,7 @@ func durableRewindCommand(p *cli.Program) *cobra.Command {
 		Args:    namesOf("STORE", "DURABLE"),
 	}
 	start := newStartFlags(cmd, "begin with")
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		from, err := start.parse(cmd)
 		if err != nil {
 			return err

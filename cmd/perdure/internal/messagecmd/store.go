@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
 	"github.com/perdure/perdure/store/statefile"
@@ -84,7 +85,7 @@ func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 		defer func() { err = errors.Join(err, temp.Close(), os.Remove(temp.Name())) }()
 	}
 	meter := clustercmd.NewStateMeter(p, "received")
-	_, err = c.Admin().SaveCluster(ctx, cluster, client.SaveRequest{
+	_, err = admin.New(c).SaveCluster(ctx, cluster, admin.SaveRequest{
 		Stores: []string{sel.Store}, Online: true, Progress: meter.Of(""),
 		Out: func() (io.Writer, error) {
 			if _, err := temp.Seek(0, io.SeekStart); err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/realm"
@@ -25,7 +26,7 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure store ls\n  perdure store ls -o json",
 		Args:    cli.NoArgs,
 	}
-	return calling(cmd, func(ctx context.Context, a *client.Admin, _ []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, _ []string, output cli.Format) error {
 		list, err := a.Stores(ctx)
 		if err != nil && len(list) == 0 {
 			return err
@@ -62,7 +63,7 @@ func storeShowCommand(p *cli.Program) *cobra.Command {
 		Example: "  perdure store show default\n  perdure store show default -o json",
 		Args:    namesOf("STORE"),
 	}
-	return calling(cmd, func(ctx context.Context, a *client.Admin, args []string, output cli.Format) error {
+	return calling(cmd, func(ctx context.Context, a *admin.Client, args []string, output cli.Format) error {
 		s, err := a.Store(ctx, args[0])
 		if err != nil {
 			return err
@@ -126,13 +127,13 @@ func endpointOf(ctx context.Context, c *client.Client, args []string) (string, [
 		return "", nil, err
 	}
 	if len(s.Endpoints) == 0 {
-		if r, err := definition(ctx, c.Admin()); err == nil && slices.Contains(letterStores(r), s.Name) {
+		if r, err := definition(ctx, admin.New(c)); err == nil && slices.Contains(letterStores(r), s.Name) {
 			return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; perdure deadletter ls %s lists its dead letters", s.Name, cli.ShellQuote(s.Name))
 		}
 		return "", nil, cli.Failuref("NO_SUCH_ENDPOINT", "no endpoint leads to store %s; add one with perdure endpoint create NAME --store %s", s.Name, cli.ShellQuote(s.Name))
 	}
 	if len(args) > 1 && len(s.Endpoints) > 1 {
-		r, err := definition(ctx, c.Admin())
+		r, err := definition(ctx, admin.New(c))
 		if err != nil {
 			return "", nil, err
 		}
@@ -158,20 +159,20 @@ func storePurgeCommand(p *cli.Program) *cobra.Command {
 		Args:    namesOf("STORE"),
 	}
 	selected := idsFlag(p, cmd, maxStoreIDs)
-	var which client.Selection
+	var which admin.Selection
 	cmd.PreRunE = func(*cobra.Command, []string) (err error) {
 		which, err = selected()
 		return err
 	}
 	return destroying(p, cmd, destruction{
-		find: func(ctx context.Context, a *client.Admin, names []string) (*DestroyedView, error) {
+		find: func(ctx context.Context, a *admin.Client, names []string) (*DestroyedView, error) {
 			s, err := a.Store(ctx, names[0])
 			if err != nil {
 				return nil, err
 			}
 			if len(which.IDs) > 0 {
-				found, err := a.PurgeStoreMessages(ctx, s.Name, client.Selection{IDs: which.IDs, Lineage: which.Lineage, DryRun: true})
-				return &DestroyedView{Store: s.Name, Messages: found.Messages, which: client.Selection{IDs: which.IDs, Lineage: found.Lineage}}, err
+				found, err := a.PurgeStoreMessages(ctx, s.Name, admin.Selection{IDs: which.IDs, Lineage: which.Lineage, DryRun: true})
+				return &DestroyedView{Store: s.Name, Messages: found.Messages, which: admin.Selection{IDs: which.IDs, Lineage: found.Lineage}}, err
 			}
 			if 0 < s.Distinct && s.Distinct < s.Messages {
 				s.Messages, s.Bytes = s.Distinct, s.Bytes/s.Messages*s.Distinct
@@ -184,7 +185,7 @@ func storePurgeCommand(p *cli.Program) *cobra.Command {
 			}
 			return fmt.Sprintf("This deletes %s from %s of %s, for good.%s", v.held(), cli.CountOf(v.durables, "durable"), v.name(), v.subscribers())
 		},
-		do: func(ctx context.Context, a *client.Admin, v *DestroyedView) (uint64, error) {
+		do: func(ctx context.Context, a *admin.Client, v *DestroyedView) (uint64, error) {
 			if len(v.which.IDs) > 0 {
 				purged, err := a.PurgeStoreMessages(ctx, v.Store, v.which)
 				return purged.Messages, err

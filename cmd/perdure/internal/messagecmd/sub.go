@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -234,7 +235,7 @@ func sub(ctx context.Context, p *cli.Program, conn *cli.Connection, args []strin
 		w = interruptible{ctx, p.Stdout}
 		fmt.Fprintln(p.Stderr, l.note+l.held.forecast())
 	}
-	o.drained = func() (bool, error) { return all.drained(ctx, c.Admin(), conn.Timeout) }
+	o.drained = func() (bool, error) { return all.drained(ctx, admin.New(c), conn.Timeout) }
 	received, err := receive(ctx, all, o, w, p.Stderr, all.printer(output))
 	if ctx.Err() != nil && errors.Is(err, context.Canceled) {
 		err = nil
@@ -264,7 +265,7 @@ func (o *subOptions) open(ctx context.Context, p *cli.Program, c *client.Client,
 		}
 		options = append(options, client.InGroup(g))
 	} else if !o.standby {
-		if before, err = durableBehind(ctx, c.Admin(), endpoint, o.durable, o.subscriber); err != nil {
+		if before, err = durableBehind(ctx, admin.New(c), endpoint, o.durable, o.subscriber); err != nil {
 			return nil, err
 		}
 	}

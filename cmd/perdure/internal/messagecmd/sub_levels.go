@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -192,7 +193,7 @@ const slowAnswer = 250 * time.Millisecond
 
 // drained asks the leader why no message has arrived, because a script takes that silence for the end of the backlog.
 // It reports false if messages may be on their way, and fails if the server cannot deliver them.
-func (ls levels) drained(ctx context.Context, a *client.Admin, timeout time.Duration) (bool, error) {
+func (ls levels) drained(ctx context.Context, a *admin.Client, timeout time.Duration) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	for i, l := range ls {

@@ -3,7 +3,7 @@ package opscmd
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -13,7 +13,7 @@ func Commands(p *cli.Program) []*cobra.Command {
 }
 
 // unreached returns the error of a command that some servers did not answer, or nil.
-func unreached(what string, problems []client.ServerProblem) error {
+func unreached(what string, problems []admin.ServerProblem) error {
 	var missing []string
 	for _, p := range problems {
 		missing = append(missing, p.Server+": "+p.Message)

@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/loglevel"
 )
@@ -51,7 +51,7 @@ func TestHelpNamesTheComponents(t *testing.T) {
 }
 
 func TestEventLinesFitTheTerminal(t *testing.T) {
-	e := client.RealmEvent{
+	e := admin.RealmEvent{
 		Time: time.Now(), Server: "perdure-0", Also: []string{"perdure-1", "perdure-2"}, Severity: "warning", Kind: "cluster-suspended",
 		Text: "durable \x1b[2J\nof " + strings.Repeat("a store ", 30),
 	}
@@ -67,7 +67,7 @@ func TestEventLinesFitTheTerminal(t *testing.T) {
 			}
 		}
 	}
-	for _, k := range client.EventKinds() {
+	for _, k := range admin.EventKinds() {
 		if len(k.Name) > kindWidth {
 			t.Errorf("%s is longer than its column", k.Name)
 		}

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 )
 
 func TestDoctorNamesPlainLoginsAndIdleBackupKeys(t *testing.T) {
@@ -51,7 +52,7 @@ func TestDoctorAcceptsTheChoicesOfAContainer(t *testing.T) {
 func TestRelayedCallsAreOnlyANote(t *testing.T) {
 	for address, want := range map[string]string{"pod.example:7400": "pod.example:7400 accepts no connection", "127.0.0.1:0": "PERDURE_ADVERTISE_CLIENT"} {
 		r := &report{}
-		r.reach(&client.Status{}, client.Diagnosis{Server: "s1", Address: address, Relayed: true, Report: &perdurepb.DiagnoseResponse{}})
+		r.reach(&client.Status{}, admin.Diagnosis{Server: "s1", Address: address, Relayed: true, Report: &perdurepb.DiagnoseResponse{}})
 		if r.finish() != 0 || !strings.Contains(r.text(0), want) {
 			t.Errorf("want only a note with %q:\n%s", want, r.text(0))
 		}

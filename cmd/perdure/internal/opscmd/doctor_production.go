@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/amqp/deadletter"
 	"github.com/perdure/perdure/internal/amqp/queuename"
@@ -21,7 +22,7 @@ const backupAdvice = "give the servers backup_to with a bucket or another machin
 
 // backsUp reports whether a server backs up the whole realm. The key backup of a cluster does not count: its files stay on the servers.
 func (e *examination) backsUp() bool {
-	return slices.ContainsFunc(e.servers, func(d client.Diagnosis) bool { return d.Report.GetBacksUp() })
+	return slices.ContainsFunc(e.servers, func(d admin.Diagnosis) bool { return d.Report.GetBacksUp() })
 }
 
 // production is the checklist for production. Each item may be a choice, so it is only a note. The check

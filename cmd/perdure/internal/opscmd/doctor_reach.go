@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/certs"
 	"github.com/perdure/perdure/realm"
@@ -42,7 +43,7 @@ func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answer
 		return false
 	}
 	for i, address := range addresses {
-		registered := slices.ContainsFunc(e.servers, func(d client.Diagnosis) bool { return d.Address == address })
+		registered := slices.ContainsFunc(e.servers, func(d admin.Diagnosis) bool { return d.Address == address })
 		if errs[i] != nil && !registered && conn.Flag.Changed {
 			r.unreachable(warning, address, errs[i])
 		}
@@ -53,7 +54,7 @@ func (r *report) examineRealm(ctx context.Context, conn *cli.Connection) (answer
 
 // examination is what the servers say.
 type examination struct {
-	servers []client.Diagnosis
+	servers []admin.Diagnosis
 	status  *client.Status
 	realm   *realm.Realm    // nil if there is no definition, or it is not known
 	given   []string        // the addresses with which the command has connected
@@ -61,7 +62,7 @@ type examination struct {
 }
 
 func examine(ctx context.Context, c *client.Client, timeout time.Duration) (e examination, err error) {
-	if e.servers, err = c.Admin().Diagnose(ctx); err != nil {
+	if e.servers, err = admin.New(c).Diagnose(ctx); err != nil {
 		return e, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/findings"
 	"github.com/perdure/perdure/internal/usertext"
@@ -18,7 +19,7 @@ const maxSkew = time.Second
 
 // judge checks what the servers say. version is that of this command.
 func (r *report) judge(e *examination, version string, now time.Time) {
-	var answered []client.Diagnosis
+	var answered []admin.Diagnosis
 	r.problems(e.status)
 	for _, d := range e.servers {
 		if r.reach(e.status, d) {
@@ -59,7 +60,7 @@ func (r *report) judge(e *examination, version string, now time.Time) {
 }
 
 // doors checks that clients can reach the virtual hosts.
-func (r *report) doors(virtualHosts int, answered []client.Diagnosis) {
+func (r *report) doors(virtualHosts int, answered []admin.Diagnosis) {
 	for _, d := range answered {
 		for _, l := range d.Report.Listeners {
 			if l.Name == "amqp" {
@@ -81,7 +82,7 @@ func isAre(n int, noun string) string {
 }
 
 // reach checks the way from this machine to a server, and reports whether the server has described itself.
-func (r *report) reach(s *client.Status, d client.Diagnosis) bool {
+func (r *report) reach(s *client.Status, d admin.Diagnosis) bool {
 	switch {
 	case d.Problem == nil && d.Relayed && strings.HasSuffix(d.Address, ":0"): // a standalone server has chosen that
 		r.add("reach", note, d.Server, "for faster calls, set PERDURE_ADVERTISE_CLIENT to the address at which clients reach the server",
@@ -109,11 +110,11 @@ func needed(s *client.Status, server string) bool {
 }
 
 // peers checks the connections between the servers that answer.
-func (r *report) peers(answered []client.Diagnosis) {
+func (r *report) peers(answered []admin.Diagnosis) {
 	var slowest time.Duration
 	for _, d := range answered {
 		for _, p := range d.Report.Peers {
-			if !slices.ContainsFunc(answered, func(o client.Diagnosis) bool { return o.Server == p.Name }) {
+			if !slices.ContainsFunc(answered, func(o admin.Diagnosis) bool { return o.Server == p.Name }) {
 				continue // the check reach reports it
 			}
 			if slowest = max(slowest, time.Duration(p.RoundTrip)); !p.Outgoing {
@@ -127,7 +128,7 @@ func (r *report) peers(answered []client.Diagnosis) {
 	}
 }
 
-func (r *report) versions(answered []client.Diagnosis, own string) {
+func (r *report) versions(answered []admin.Diagnosis, own string) {
 	servers, versions := map[string][]string{}, map[string]bool{}
 	for _, d := range answered {
 		version := d.Report.Version
@@ -148,7 +149,7 @@ func (r *report) versions(answered []client.Diagnosis, own string) {
 }
 
 // clocks compares the servers with each other, and with this machine.
-func (r *report) clocks(answered []client.Diagnosis) {
+func (r *report) clocks(answered []admin.Diagnosis) {
 	// first is certainly ahead of this machine by the most, and last by the least.
 	first, last, doubt := answered[0], answered[0], time.Duration(0)
 	for _, d := range answered {

@@ -8,6 +8,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/apitest"
 	"github.com/perdure/perdure/server"
 )
@@ -40,7 +41,7 @@ func TestDoctorSaysWhoWillBeRefused(t *testing.T) {
 	examine(exposed, func(c *server.Config) { c.TLSCA = "ca.crt" }, "")
 
 	login := client.WithTLS(authority.Trusted())
-	apitest.Must(n.Connect(login).Admin().AddUser(t.Context(), "root", "correct horse"))
+	apitest.Must(admin.New(n.Connect(login)).AddUser(t.Context(), "root", "correct horse"))
 	n.Apply("realm: r\nsecurity: {users: [{name: root, allow: [{may: [write-realm]}]}]}\n", login)
 	examine(exposed, same, "")
 	n.Kill()

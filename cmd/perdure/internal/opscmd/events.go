@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -18,7 +19,7 @@ import (
 const defaultLimit = 50
 
 func eventsCommand(p *cli.Program) *cobra.Command {
-	var r client.EventsRequest
+	var r admin.EventsRequest
 	var since string
 	var follow, kinds bool
 	cmd := &cobra.Command{
@@ -76,7 +77,7 @@ func eventsCommand(p *cli.Program) *cobra.Command {
 func completeEvents(cmd *cobra.Command) {
 	cli.Choices(cmd, "severity", "info", "warning", "error")
 	var kinds []string
-	for _, k := range client.EventKinds() {
+	for _, k := range admin.EventKinds() {
 		kinds = append(kinds, k.Name+"\t"+k.Meaning)
 	}
 	cli.Choices(cmd, "kind", kinds...)
@@ -90,10 +91,10 @@ func parseSince(cmd *cobra.Command, text string, now time.Time) (time.Time, erro
 	return cli.TimeOrAge(cmd, "since", strings.TrimPrefix(text, "-"), now)
 }
 
-func listEvents(ctx context.Context, p *cli.Program, c *client.Client, r client.EventsRequest, output cli.Format) error {
+func listEvents(ctx context.Context, p *cli.Program, c *client.Client, r admin.EventsRequest, output cli.Format) error {
 	limit := r.Limit
 	r.Limit = 0 // to count the events that are cut off
-	page, err := c.Admin().Events(ctx, r)
+	page, err := admin.New(c).Events(ctx, r)
 	if err != nil {
 		return err
 	}
@@ -122,9 +123,9 @@ func listEvents(ctx context.Context, p *cli.Program, c *client.Client, r client.
 	return missing
 }
 
-func followEvents(ctx context.Context, p *cli.Program, c *client.Client, r client.EventsRequest, output cli.Format) error {
+func followEvents(ctx context.Context, p *cli.Program, c *client.Client, r admin.EventsRequest, output cli.Format) error {
 	var lines eventLines
-	err := c.Admin().FollowEvents(ctx, r, func(e client.RealmEvent) error {
+	err := admin.New(c).FollowEvents(ctx, r, func(e admin.RealmEvent) error {
 		if output == cli.FormatJSON {
 			return cli.WriteJSONLine(p.Stdout, e)
 		}
@@ -138,8 +139,8 @@ func followEvents(ctx context.Context, p *cli.Program, c *client.Client, r clien
 }
 
 func printKinds(p *cli.Program, output cli.Format) error {
-	return p.Print(output, map[string]any{"kinds": client.EventKinds()}, func(w io.Writer) {
-		for _, k := range client.EventKinds() {
+	return p.Print(output, map[string]any{"kinds": admin.EventKinds()}, func(w io.Writer) {
+		for _, k := range admin.EventKinds() {
 			fmt.Fprint(w, wrapped(fmt.Sprintf("%-*s  %-7s  ", kindWidth, k.Name, k.Severity), k.Meaning, p.Width()))
 		}
 	})

@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -29,11 +29,11 @@ type eventLines struct {
 }
 
 // fit makes the columns wide enough for an event.
-func (l *eventLines) fit(e client.RealmEvent) {
+func (l *eventLines) fit(e admin.RealmEvent) {
 	l.servers = max(l.servers, leastServers, utf8.RuneCountInString(seenBy(e)))
 }
 
-func seenBy(e client.RealmEvent) string {
+func seenBy(e admin.RealmEvent) string {
 	names := append([]string{e.Server}, e.Also...)
 	slices.Sort(names)
 	text := strings.Join(names, ",")
@@ -45,7 +45,7 @@ func seenBy(e client.RealmEvent) string {
 
 // text returns the lines of an event. For a terminal, whose width is not 0, the time is local, and the
 // date has a line of its own. Otherwise an event is one line, with the time in UTC.
-func (l *eventLines) text(e client.RealmEvent, width int) string {
+func (l *eventLines) text(e admin.RealmEvent, width int) string {
 	l.fit(e)
 	severity, kind := usertext.Shown(e.Severity), fmt.Sprintf("%-*s  ", kindWidth, usertext.Shown(e.Kind))
 	if width == 0 {

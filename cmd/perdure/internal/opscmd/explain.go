@@ -10,7 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/cmd/perdure/internal/reasons"
 )
@@ -64,7 +64,7 @@ func explainCommand(p *cli.Program) *cobra.Command {
 		name := strings.Join(args, " ")
 		r, ok := reasons.Find(name)
 		if !ok {
-			for _, kind := range client.EventKinds() {
+			for _, kind := range admin.EventKinds() {
 				if kind.Name == name {
 					return cli.Usagef(cmd, "%q is not a reason, but a kind of event: %s; perdure events --kinds lists all", name, kind.Meaning)
 				}

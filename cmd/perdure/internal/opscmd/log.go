@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/loglevel"
 	"github.com/perdure/perdure/internal/usertext"
@@ -27,7 +28,7 @@ func logCommand(p *cli.Program) *cobra.Command {
 }
 
 func levelCommand(p *cli.Program) *cobra.Command {
-	var change client.LogLevelsChange
+	var change admin.LogLevelsChange
 	cmd := &cobra.Command{
 		Use:   "level [LEVEL | COMPONENT=LEVEL]...",
 		Short: "Show or change the log levels of running servers",
@@ -73,13 +74,13 @@ func levelCommand(p *cli.Program) *cobra.Command {
 			return err
 		}
 		return conn.Call(cmd.Context(), "log level", func(ctx context.Context, c *client.Client) (err error) {
-			var levels *client.LogLevels
+			var levels *admin.LogLevels
 			what := "some servers are missing"
 			if len(args) > 0 || change.Reset {
 				what = "some servers may not have the change"
-				levels, err = c.Admin().SetLogLevels(ctx, change)
+				levels, err = admin.New(c).SetLogLevels(ctx, change)
 			} else {
-				levels, err = c.Admin().LogLevels(ctx, change.Server)
+				levels, err = admin.New(c).LogLevels(ctx, change.Server)
 			}
 			if err != nil {
 				return err
@@ -91,7 +92,7 @@ func levelCommand(p *cli.Program) *cobra.Command {
 }
 
 // printLevels prints a row for the components of a server that have the same level and revert together.
-func printLevels(p *cli.Program, levels *client.LogLevels, output cli.Format) error {
+func printLevels(p *cli.Program, levels *admin.LogLevels, output cli.Format) error {
 	return p.Print(output, levels, func(w io.Writer) {
 		var rows [][]any
 		for _, s := range levels.Servers {
@@ -123,7 +124,7 @@ func printLevels(p *cli.Program, levels *client.LogLevels, output cli.Format) er
 	})
 }
 
-func revertsText(c client.LogLevel) string {
+func revertsText(c admin.LogLevel) string {
 	switch {
 	case !c.Until.IsZero():
 		return fmt.Sprintf("to %s in %v", c.Start, max(0, time.Until(c.Until)).Round(time.Second))

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/realm"
 )
@@ -81,7 +82,7 @@ func (o *Impact) refusal(file string) error {
 // planImpact plans a definition, and looks up what each deletion deletes and each service copies. If
 // it cannot look that up, the impact has the reason.
 func planImpact(ctx context.Context, c *client.Client, f *File) (*Impact, error) {
-	plan, err := c.Admin().PlanRealm(ctx, f.data, f.Name)
+	plan, err := admin.New(c).PlanRealm(ctx, f.data, f.Name)
 	if err != nil {
 		return nil, err
 	}

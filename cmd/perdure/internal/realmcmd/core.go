@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
@@ -47,12 +48,12 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 			call = conn.Work
 		}
 		return call(cmd.Context(), "realm core", func(ctx context.Context, c *client.Client) error {
-			core, err := c.Admin().CoreServers(ctx)
+			core, err := admin.New(c).CoreServers(ctx)
 			if len(names) > 0 && err == nil {
 				wait := cli.Wait{For: "the new core servers to get their copies", Unfinished: "the core servers are still changing"}
 				wait.Lacks = func(ctx context.Context) []string { return coreLacks(ctx, c) }
 				err = conn.Await(ctx, wait, func(ctx context.Context, _ *cli.Meter) (err error) {
-					core, err = c.Admin().ChangeCoreServers(ctx, names, owner.Options(p)...)
+					core, err = admin.New(c).ChangeCoreServers(ctx, names, owner.Options(p)...)
 					return err
 				})
 			}
@@ -66,7 +67,7 @@ func realmCoreCommand(p *cli.Program) *cobra.Command {
 
 // coreLacks describes a change of the core servers. It returns nothing if none is known to be under way.
 func coreLacks(ctx context.Context, c *client.Client) []string {
-	core, err := c.Admin().CoreServers(ctx)
+	core, err := admin.New(c).CoreServers(ctx)
 	if err != nil || !core.Changing {
 		return nil
 	}
@@ -78,7 +79,7 @@ func coreLacks(ctx context.Context, c *client.Client) []string {
 }
 
 // printCore prints the core servers, and the value of --core with which servers find them.
-func printCore(w io.Writer, core *client.CoreServers) {
+func printCore(w io.Writer, core *admin.CoreServers) {
 	var rows [][]any
 	var list []string
 	for _, s := range core.Servers {

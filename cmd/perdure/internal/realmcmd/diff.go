@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -113,14 +114,14 @@ func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []str
 		if !ok {
 			return nil, nil, cli.Usagef(cmd, "%s is not a revision; they count from 1", arg)
 		}
-		if list[i], err = revisionSide(c.Admin().GetRealm(ctx, revision)); err != nil {
+		if list[i], err = revisionSide(admin.New(c).GetRealm(ctx, revision)); err != nil {
 			return nil, nil, err
 		}
 	}
 	if len(list) == 2 {
 		return list[0], list[1], nil
 	}
-	newest, err := c.Admin().GetRealm(ctx, 0)
+	newest, err := admin.New(c).GetRealm(ctx, 0)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -141,7 +142,7 @@ func sides(ctx context.Context, cmd *cobra.Command, c *client.Client, args []str
 	return from, last, err
 }
 
-func revisionSide(r *client.Realm, err error) (*side, error) {
+func revisionSide(r *admin.Realm, err error) (*side, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -155,11 +156,11 @@ func changesBetween(ctx context.Context, c *client.Client, from, to *side) ([]re
 	if from.revision == 0 || to.revision <= from.revision || !realm.ChangesClusters(from.parsed, to.parsed) {
 		return realm.Diff(from.parsed, to.parsed), nil
 	}
-	history, err := c.Admin().RealmHistory(ctx, 0)
+	history, err := admin.New(c).RealmHistory(ctx, 0)
 	if err != nil {
 		return nil, err
 	}
-	if slices.ContainsFunc(history, func(r client.RealmRevision) bool {
+	if slices.ContainsFunc(history, func(r admin.RealmRevision) bool {
 		return r.Moves && from.revision < r.Revision && r.Revision <= to.revision
 	}) {
 		return realm.Diff(from.parsed, to.parsed), nil

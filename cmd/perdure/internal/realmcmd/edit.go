@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -147,9 +148,9 @@ func (e *editing) keep(err error) error {
 	return fmt.Errorf("%w; your changes are in %s", err, usertext.Shown(e.path))
 }
 
-func (e *editing) newest(ctx context.Context) (newest *client.Realm, err error) {
+func (e *editing) newest(ctx context.Context) (newest *admin.Realm, err error) {
 	err = e.conn.Call(ctx, "realm edit", func(ctx context.Context, c *client.Client) error {
-		newest, err = c.Admin().GetRealm(ctx, 0)
+		newest, err = admin.New(c).GetRealm(ctx, 0)
 		return err
 	})
 	return newest, err

@@ -11,13 +11,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
 // HistoryView is the output of `realm history -o json`.
 type HistoryView struct {
-	Revisions []client.RealmRevision `json:"revisions"`
+	Revisions []admin.RealmRevision `json:"revisions"`
 }
 
 func historyCommand(p *cli.Program) *cobra.Command {
@@ -35,11 +36,11 @@ func historyCommand(p *cli.Program) *cobra.Command {
 	limit := cmd.Flags().Uint("count", 20, "how many revisions; 0 is all")
 	cli.Alias(cmd, "count", "limit")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
-		list, err := c.Admin().RealmHistory(ctx, int(min(*limit, 1<<30)))
+		list, err := admin.New(c).RealmHistory(ctx, int(min(*limit, 1<<30)))
 		if err != nil {
 			return err
 		}
-		return p.Print(*output, HistoryView{append([]client.RealmRevision{}, list...)}, func(w io.Writer) {
+		return p.Print(*output, HistoryView{append([]admin.RealmRevision{}, list...)}, func(w io.Writer) {
 			rows := make([][]any, len(list))
 			for i, r := range list {
 				rows[i] = []any{usertext.Revision(r.Revision).String(), r.AppliedAt.Local().Format(time.DateTime), r.Changes, r.File}
@@ -53,7 +54,7 @@ func historyCommand(p *cli.Program) *cobra.Command {
 func completeRevision(p *cli.Program) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, _ []string, prefix string) ([]string, cobra.ShellCompDirective) {
 		return p.CompleteFrom(cmd, func(ctx context.Context, c *client.Client) ([]string, error) {
-			list, err := c.Admin().RealmHistory(ctx, 50)
+			list, err := admin.New(c).RealmHistory(ctx, 50)
 			names := make([]string, len(list))
 			for i, r := range list {
 				names[i] = fmt.Sprintf("%v\t%s, %s", usertext.Revision(r.Revision), r.AppliedAt.Local().Format(time.DateTime), cli.Cell(r.File))
@@ -64,14 +65,14 @@ func completeRevision(p *cli.Program) cobra.CompletionFunc {
 }
 
 // before returns the revision before another one, or nil for the first revision.
-func before(ctx context.Context, c *client.Client, revision uint64) (*client.Realm, error) {
-	list, err := c.Admin().RealmHistory(ctx, 10) // somebody may apply another one just now
+func before(ctx context.Context, c *client.Client, revision uint64) (*admin.Realm, error) {
+	list, err := admin.New(c).RealmHistory(ctx, 10) // somebody may apply another one just now
 	if err != nil {
 		return nil, err
 	}
-	at := slices.IndexFunc(list, func(r client.RealmRevision) bool { return r.Revision < revision }) // numbers have gaps after the realm group was formed again
+	at := slices.IndexFunc(list, func(r admin.RealmRevision) bool { return r.Revision < revision }) // numbers have gaps after the realm group was formed again
 	if at < 0 {
 		return nil, nil
 	}
-	return c.Admin().GetRealm(ctx, list[at].Revision)
+	return admin.New(c).GetRealm(ctx, list[at].Revision)
 }

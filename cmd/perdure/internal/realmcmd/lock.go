@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -32,7 +33,7 @@ func lockCommand(p *cli.Program) *cobra.Command {
 			return cli.Usagef(cmd, "--lease %v: it must be at least 1s", *lease)
 		}
 		return conn.Call(cmd.Context(), "realm lock", func(ctx context.Context, c *client.Client) error {
-			lock, err := c.Admin().LockRealm(ctx, owner.Name(p), *lease, *steal)
+			lock, err := admin.New(c).LockRealm(ctx, owner.Name(p), *lease, *steal)
 			if err != nil {
 				return err
 			}
@@ -54,7 +55,7 @@ func unlockCommand(p *cli.Program) *cobra.Command {
 	owner := cli.OwnerFlag(cmd)
 	steal := cmd.Flags().Bool("steal", false, "end the lock of another owner, too")
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
-		if err := c.Admin().UnlockRealm(ctx, owner.Name(p), *steal); err != nil {
+		if err := admin.New(c).UnlockRealm(ctx, owner.Name(p), *steal); err != nil {
 			return err
 		}
 		return p.Printf(*output, map[string]bool{"locked": false}, "the realm is unlocked\n")

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -30,7 +31,7 @@ func realmReadOnlyCommand(p *cli.Program, readOnly bool) *cobra.Command {
 	conn := cli.ConnectionFlags(cmd)
 	output := cli.OutputFlag(cmd)
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
-		s, err := c.Admin().SetReadOnly(ctx, "", "", readOnly)
+		s, err := admin.New(c).SetReadOnly(ctx, "", "", readOnly)
 		if err != nil {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -70,7 +71,7 @@ func (f *File) stored(ctx context.Context, c *client.Client, revision uint64) (*
 		return f, nil
 	}
 	var site realm.Site
-	core, err := c.Admin().CoreServers(ctx)
+	core, err := admin.New(c).CoreServers(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -84,7 +85,7 @@ func (f *File) stored(ctx context.Context, c *client.Client, revision uint64) (*
 		return nil, err
 	}
 	site.SafeDefaults = status.Level >= safeLevel
-	present, err := c.Admin().GetRealm(ctx, revision)
+	present, err := admin.New(c).GetRealm(ctx, revision)
 	if err == nil {
 		site.Document = present.Document
 		site.Present, err = realm.ParseAccepted("the present definition", present.Document)
@@ -270,15 +271,15 @@ func ReadValid(p *cli.Program, path string) (*File, error) {
 
 // RealmView is the output of `realm get -o json`.
 type RealmView struct {
-	Revision  uint64            `json:"revision"`
-	AppliedAt string            `json:"applied_at"`
-	File      string            `json:"file"`
-	Document  string            `json:"document"`
-	Lock      *client.RealmLock `json:"lock,omitempty"`
+	Revision  uint64           `json:"revision"`
+	AppliedAt string           `json:"applied_at"`
+	File      string           `json:"file"`
+	Document  string           `json:"document"`
+	Lock      *admin.RealmLock `json:"lock,omitempty"`
 }
 
 // resolve returns a definition with all its defaults.
-func resolve(r *client.Realm) ([]byte, error) {
+func resolve(r *admin.Realm) ([]byte, error) {
 	parsed, err := realm.ParseAccepted(fmt.Sprintf("revision %v", usertext.Revision(r.Revision)), r.Document)
 	if err != nil {
 		return nil, err
@@ -305,7 +306,7 @@ func realmGetCommand(p *cli.Program) *cobra.Command {
 	resolved := cmd.Flags().Bool("resolved", false, "write out all defaults")
 	_ = cmd.RegisterFlagCompletionFunc("revision", completeRevision(p))
 	return conn.RunCall(func(ctx context.Context, c *client.Client, _ []string) error {
-		r, err := c.Admin().GetRealm(ctx, *revision)
+		r, err := admin.New(c).GetRealm(ctx, *revision)
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -46,11 +47,11 @@ func rollbackCommand(p *cli.Program) *cobra.Command {
 		var f *File
 		same := false
 		err := conn.Call(cmd.Context(), "realm rollback", func(ctx context.Context, c *client.Client) error {
-			old, err := c.Admin().GetRealm(ctx, revision)
+			old, err := admin.New(c).GetRealm(ctx, revision)
 			if err != nil {
 				return err
 			}
-			newest, err := c.Admin().GetRealm(ctx, 0)
+			newest, err := admin.New(c).GetRealm(ctx, 0)
 			if err != nil {
 				return err
 			}

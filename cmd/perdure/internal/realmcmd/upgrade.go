@@ -7,13 +7,14 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
 // UpgradeView is the output of `realm upgrade -o json`.
 type UpgradeView struct {
-	Raised []client.Raised `json:"raised"`
+	Raised []admin.Raised `json:"raised"`
 	// Defaults have got their safe value, or would get it with --dry-run.
 	Defaults []OldDefault `json:"defaults"`
 	Matchers []OldMatcher `json:"matchers"`
@@ -60,9 +61,9 @@ func upgradeCommand(p *cli.Program) *cobra.Command {
 
 // upgrade raises the levels first, because some choices need the newest one.
 func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.Format, dryRun bool) (err error) {
-	view := UpgradeView{Raised: []client.Raised{}}
+	view := UpgradeView{Raised: []admin.Raised{}}
 	if !dryRun {
-		view.Raised, err = c.Admin().RaiseLevels(ctx)
+		view.Raised, err = admin.New(c).RaiseLevels(ctx)
 	}
 	if output == cli.FormatTable {
 		printRaised(p, view.Raised)
@@ -73,7 +74,7 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 	if err != nil {
 		return err
 	}
-	s, err := takeSurvey(ctx, c.Admin())
+	s, err := takeSurvey(ctx, admin.New(c))
 	if err != nil {
 		return err
 	}
@@ -81,7 +82,7 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 		if err := s.undecided(p, output); err != nil {
 			return err
 		}
-		if err := s.makeSafe(ctx, c.Admin()); err != nil {
+		if err := s.makeSafe(ctx, admin.New(c)); err != nil {
 			return err
 		}
 	}
@@ -89,7 +90,7 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 	if dryRun && s.levelWaits != "" {
 		fmt.Fprintf(p.Stderr, "perdure: %s\nperdure: the upgrade raises the level even if it then stops for your choice. %s\n", s.levelWaits, closesWayBack)
 	}
-	noteUnlisted(ctx, p, c.Admin())
+	noteUnlisted(ctx, p, admin.New(c))
 	if output == cli.FormatJSON {
 		return p.WriteJSON(p.Stdout, view)
 	}
@@ -99,7 +100,7 @@ func upgrade(ctx context.Context, p *cli.Program, c *client.Client, output cli.F
 }
 
 // noteUnlisted names the passwords without a user. Release 0.6 has kept those of removed users, and they would open a later user of the same name.
-func noteUnlisted(ctx context.Context, p *cli.Program, a *client.Admin) {
+func noteUnlisted(ctx context.Context, p *cli.Program, a *admin.Client) {
 	all, err := a.Users(ctx)
 	if err != nil || !all.Secured { // a dry run needs no permission to list users
 		return
@@ -128,7 +129,7 @@ func printDefaults(p *cli.Program, list []OldDefault, dryRun bool) {
 	}
 }
 
-func printRaised(p *cli.Program, list []client.Raised) {
+func printRaised(p *cli.Program, list []admin.Raised) {
 	for _, r := range list {
 		group := "the realm"
 		if r.Cluster != "" {

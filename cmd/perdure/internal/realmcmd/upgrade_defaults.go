@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
@@ -40,8 +41,8 @@ func (d *OldDefault) choices() string {
 
 // survey has what the upgrade knows of a realm.
 type survey struct {
-	stored     *client.Realm // nil without a definition
-	levelWaits string        // empty if the realm has the newest level
+	stored     *admin.Realm // nil without a definition
+	levelWaits string       // empty if the realm has the newest level
 	definition *realm.Realm
 	durables   map[string][]client.DurableInfo // by store
 	links      []client.LinkStatus
@@ -50,7 +51,7 @@ type survey struct {
 }
 
 // takeSurvey finds the old defaults of a realm. It fails if a leader cannot say whether one is in use.
-func takeSurvey(ctx context.Context, a *client.Admin) (*survey, error) {
+func takeSurvey(ctx context.Context, a *admin.Client) (*survey, error) {
 	s := &survey{durables: map[string][]client.DurableInfo{}, defaults: []OldDefault{}, matchers: []OldMatcher{}}
 	status, err := a.BriefStatus(ctx, true)
 	if err != nil {
@@ -222,7 +223,7 @@ func (s *survey) undecided(p *cli.Program, output cli.Format) error {
 }
 
 // makeSafe gives all old defaults their safe value, in one revision. The limits that programs have given follow the built-in stores.
-func (s *survey) makeSafe(ctx context.Context, a *client.Admin) error {
+func (s *survey) makeSafe(ctx context.Context, a *admin.Client) error {
 	if s.stored == nil || len(s.definition.OpenChoices()) == 0 {
 		return nil
 	}

@@ -22,8 +22,9 @@ func TestManualIsCurrent(t *testing.T) {
 // Other tests compare the page with the reasons of servers.
 func TestReasonsOfClientAndCommandsAreExplained(t *testing.T) {
 	for file, pattern := range map[string]string{
-		"../../../../client/errors.go": `newSentinel\("([A-Z_]+)"`,
-		"../cli/failure.go":            `[rR]eason\w* += "([A-Z_]+[A-Z])"`,
+		"../../../../client/errors.go":                   `Sentinel\("([A-Z_]+)"`,
+		"../../../../client/internal/clienterr/error.go": `Sentinel\("([A-Z_]+)"`,
+		"../cli/failure.go":                              `[rR]eason\w* += "([A-Z_]+[A-Z])"`,
 	} {
 		text, err := os.ReadFile(file)
 		found := regexp.MustCompile(pattern).FindAllSubmatch(text, -1)

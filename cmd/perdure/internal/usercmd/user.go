@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -39,7 +40,7 @@ func createCommand(p *cli.Program) *cobra.Command {
 		Args: onlyName,
 	}
 	return changing(p, cmd, "has a password", func(ctx context.Context, c *client.Client, name, password string) error {
-		defined, err := c.Admin().AddUser(ctx, name, password)
+		defined, err := admin.New(c).AddUser(ctx, name, password)
 		if err == nil && !defined {
 			fmt.Fprintf(p.Stderr, "perdure: the realm definition does not list user %s yet; next, add the user to its section security, and apply it\n", cli.Cell(name))
 		}
@@ -60,9 +61,9 @@ func passwdCommand(p *cli.Program) *cobra.Command {
 	keepOld := cmd.Flags().Duration("keep-old", 0, "accept the old password for this long, at most 30 days")
 	return changing(p, cmd, "has another password", func(ctx context.Context, c *client.Client, name, password string) error {
 		if *keepOld != 0 {
-			return c.Admin().RotatePassword(ctx, name, password, *keepOld)
+			return admin.New(c).RotatePassword(ctx, name, password, *keepOld)
 		}
-		return c.Admin().ChangePassword(ctx, name, password)
+		return admin.New(c).ChangePassword(ctx, name, password)
 	})
 }
 
@@ -138,7 +139,7 @@ func deleteCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
-			if err := c.Admin().RemoveUser(ctx, args[0]); err != nil {
+			if err := admin.New(c).RemoveUser(ctx, args[0]); err != nil {
 				return err
 			}
 			return p.Printf(*output, changed{args[0], false}, "user %s has no password any more\n", cli.Cell(args[0]))
@@ -159,7 +160,7 @@ func listCommand(p *cli.Program) *cobra.Command {
 	output := cli.OutputFlag(cmd)
 	return conn.Run(func(cmd *cobra.Command, _ []string) error {
 		return conn.Call(cmd.Context(), "user", func(ctx context.Context, c *client.Client) error {
-			users, err := c.Admin().Users(ctx)
+			users, err := admin.New(c).Users(ctx)
 			if err != nil {
 				return err
 			}

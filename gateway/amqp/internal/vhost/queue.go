@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/amqp/queuename"
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/realm"
@@ -133,7 +134,7 @@ func (h *Host) Purge(wanted context.Context, q *topology.Queue) (uint64, error) 
 	ctx, cancel := context.WithCancel(wanted)
 	defer cancel()
 	defer context.AfterFunc(h.ctx, cancel)()
-	n, err := h.c.Admin().PurgeDurable(ctx, h.Messages, q.DurableName(), 0)
+	n, err := admin.New(h.c).PurgeDurable(ctx, h.Messages, q.DurableName(), 0)
 	return n, h.unlessDeleted(err)
 }
 

@@ -1,8 +1,8 @@
 package vhost
 
 import (
-	"github.com/perdure/perdure/client/unstable"
 	"github.com/perdure/perdure/internal/amqp/topology"
+	"github.com/perdure/perdure/internal/forgateway"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -20,7 +20,7 @@ import (
 const noHead = "none"
 
 // AwaitHeadOf waits until the cache has the head that came with the state of a queue. Without a state, or in another history, it reads the head.
-func (h *Host) AwaitHeadOf(state unstable.QueueState) error {
+func (h *Host) AwaitHeadOf(state forgateway.QueueState) error {
 	if state.Given() && h.Unreadable() == nil && h.reaches(state.Lineage, message.ID(state.Head)-1, noHead) {
 		return nil
 	}
@@ -28,8 +28,9 @@ func (h *Host) AwaitHeadOf(state unstable.QueueState) error {
 }
 
 // queueStats asks a majority for the count of a queue. The result has that count even if the leader gives no state.
-func (h *Host) queueState(q *topology.Queue) (unstable.QueueState, error) {
-	state, d, err := unstable.InspectQueue(h.ctx, h.c.Admin(), h.Messages, q.DurableName())
+func (h *Host) queueState(q *topology.Queue) (forgateway.QueueState, error) {
+	var state forgateway.QueueState
+	d, err := h.c.Admin().InspectQueue(h.ctx, h.Messages, q.DurableName(), &state)
 	if d != nil {
 		state.Ready = Ready(d)
 	}
