@@ -3,11 +3,9 @@ package httpapi
 import (
 	"context"
 	"encoding/hex"
-	"slices"
 
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/gateway/httpjson"
-	"github.com/perdure/perdure/realm"
 )
 
 func suspendCluster(ctx context.Context, c *call) (*admin.Suspension, error) {
@@ -45,55 +43,20 @@ type savedFiles struct {
 }
 
 func saveCluster(ctx context.Context, c *call) (*savedFiles, error) {
-	defined, err := c.definition(ctx)
-	if err != nil {
-		return nil, err
-	}
-	parts, err := partsToSave(defined.Split(), c.name("cluster"), httpjson.Value[[]string](c.Params, "stores"))
+	parts, err := c.admin.PartsToSave(ctx, c.name("cluster"), httpjson.Value[[]string](c.Params, "stores"))
 	if err != nil {
 		return nil, err
 	}
 	files := []savedFile{}
 	for _, part := range parts {
-		saved, err := c.admin.SaveCluster(ctx, part.name, admin.SaveRequest{
-			Service: c.Text("service"), Stores: part.stores, Online: c.Flag("online"),
-			Progress: func(p admin.StateProgress) { c.lines.set(progress{part.name, p.Bytes, p.Messages, p.TotalMessages}) },
+		saved, err := c.admin.SaveCluster(ctx, part.Name, admin.SaveRequest{
+			Service: c.Text("service"), Stores: part.Stores, Online: c.Flag("online"),
+			Progress: func(p admin.StateProgress) { c.lines.set(progress{part.Name, p.Bytes, p.Messages, p.TotalMessages}) },
 		})
 		if err != nil {
 			return nil, after(httpjson.Doubtful(err), &savedFiles{files}, len(files) > 0)
 		}
-		files = append(files, savedFile{part.name, saved.Server, saved.Service, saved.File, saved.Bytes, hex.EncodeToString(saved.SHA256), saved.Doubt})
+		files = append(files, savedFile{part.Name, saved.Server, saved.Service, saved.File, saved.Bytes, hex.EncodeToString(saved.SHA256), saved.Doubt})
 	}
 	return &savedFiles{files}, nil
-}
-
-// partToSave is a storage class of a cluster, which has a state file of its own.
-type partToSave struct {
-	name   string
-	stores []string // empty: all
-}
-
-// partsToSave divides the chosen stores among the parts of a cluster. Without stores, it returns all parts.
-func partsToSave(split *realm.Realm, cluster string, stores []string) (list []partToSave, err error) {
-	parts := split.Parts(cluster)
-	if len(parts) < 2 {
-		return []partToSave{{cluster, stores}}, nil
-	}
-	missing := slices.Clone(stores)
-	for _, part := range parts {
-		p := partToSave{name: split.Request(part)}
-		for _, s := range part.Stores {
-			if slices.Contains(stores, s.Name) {
-				p.stores = append(p.stores, s.Name)
-				missing = slices.DeleteFunc(missing, func(name string) bool { return name == s.Name })
-			}
-		}
-		if len(stores) == 0 || len(p.stores) > 0 {
-			list = append(list, p)
-		}
-	}
-	if len(missing) > 0 {
-		return nil, httpjson.Failuref("NO_SUCH_STORE", "cluster %s has no store %.300q", cluster, missing[0])
-	}
-	return list, nil
 }

@@ -24,18 +24,6 @@ func (c *call) revision(ctx context.Context, number uint64) (*admin.Realm, error
 	return found, err
 }
 
-// definition returns the newest realm definition, which is empty if none was applied.
-func (c *call) definition(ctx context.Context) (*realm.Realm, error) {
-	found, err := c.revision(ctx, 0)
-	if err != nil {
-		return nil, err
-	}
-	if found.Revision == 0 {
-		return &realm.Realm{}, nil
-	}
-	return realm.ParseAccepted(found.File, found.Document)
-}
-
 // shownRealm has the document as text.
 type shownRealm struct {
 	*admin.Realm

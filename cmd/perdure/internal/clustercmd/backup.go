@@ -176,19 +176,6 @@ func printBackups(ctx context.Context, w io.Writer, found []*backups.Entry) {
 	}
 }
 
-// backupFailure adds the command line's reason to an error of package backup.
-func backupFailure(err error) error {
-	var e *backup.Error
-	if !errors.As(err, &e) {
-		return err
-	}
-	switch e.Reason {
-	case backup.Different, backup.Incomplete, backup.NotEmpty:
-		return cli.Failuref(string(e.Reason), "%w", err)
-	}
-	return cli.Failuref(cli.ReasonFailed, "%w", err)
-}
-
 // backupMeter returns a function that shows the progress of one state file after the other.
 func backupMeter(p *cli.Program, what string) func(backup.Progress) {
 	var meter *StateMeter

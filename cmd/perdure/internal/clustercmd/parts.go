@@ -28,53 +28,19 @@ func partNames(r *realm.Realm) (names []string) {
 	return names
 }
 
-// partsOf returns the names of the parts of a cluster, with their stores. A cluster with one storage
-// class has one part, under its own name.
-func partsOf(ctx context.Context, c *client.Client, cluster string) (names []string, stores map[string]string, err error) {
-	stores = map[string]string{}
-	names, err = cli.RealmNames(ctx, c, func(r *realm.Realm) []string {
-		split := r.Split()
-		parts := split.Parts(cluster)
-		if len(parts) < 2 {
-			return []string{cluster}
-		}
-		var names []string
-		for _, part := range parts {
-			name := split.Request(part)
-			names = append(names, name)
-			for _, s := range part.Stores {
-				stores[s.Name] = name
-			}
-		}
-		return names
-	})
-	return names, stores, err
-}
-
 // saveParts calls save for each part of a cluster, with the stores that the options choose.
 func saveParts(ctx context.Context, c *client.Client, cluster string, o *saveOptions, save func(name string, o *saveOptions) ([]SavedFile, error)) ([]SavedFile, error) {
-	names, stores, err := partsOf(ctx, c, cluster)
+	parts, err := admin.New(c).PartsToSave(ctx, cluster, o.stores)
 	if err != nil {
 		return nil, err
 	}
-	if len(names) == 1 {
+	if parts[0].Of == 1 {
 		return save(cluster, o)
 	}
-	for _, name := range o.stores {
-		if stores[name] == "" {
-			return nil, cli.Failuref("NO_SUCH_STORE", "cluster %s has no store %q", cluster, name)
-		}
-	}
-	of := func(part string) []string {
-		return slices.DeleteFunc(slices.Clone(o.stores), func(s string) bool { return stores[s] != part })
-	}
-	if len(o.stores) > 0 {
-		names = slices.DeleteFunc(names, func(part string) bool { return len(of(part)) == 0 })
-	}
 	files := []SavedFile{}
-	for _, name := range names {
-		part := *o
-		if part.stores = of(name); o.output != "" && len(names) > 1 {
+	for _, chosen := range parts {
+		name, part := chosen.Name, *o
+		if part.stores = chosen.Stores; o.output != "" && len(parts) > 1 {
 			part.output = partFile(o.output, name)
 		}
 		saved, err := save(name, &part)
@@ -103,8 +69,8 @@ type partLoad struct {
 
 // loadParts divides the stores of a file among the parts of a cluster.
 func loadParts(ctx context.Context, c *client.Client, cluster string, o *loadOptions) ([]partLoad, error) {
-	names, stores, err := partsOf(ctx, c, cluster)
-	if err != nil || len(names) == 1 {
+	parts, err := admin.New(c).Parts(ctx, cluster)
+	if err != nil || len(parts) == 1 {
 		return []partLoad{{cluster, o}}, err
 	}
 	all := o.source
@@ -127,13 +93,15 @@ func loadParts(ctx context.Context, c *client.Client, cluster string, o *loadOpt
 			continue
 		}
 		to := cmp.Or(o.renamed[s.Name], s.Name)
-		if stores[to] == "" {
+		part := admin.PartWith(parts, to)
+		if part == "" {
 			return nil, cli.Failuref("NO_SUCH_STORE", "cluster %s has no store %q; --map %s=STORE loads it under another name, --store leaves it out", cluster, to, s.Name)
 		}
-		chosen[stores[to]] = append(chosen[stores[to]], s.Name)
+		chosen[part] = append(chosen[part], s.Name)
 	}
 	var list []partLoad
-	for _, name := range names {
+	for _, p := range parts {
+		name := p.Name
 		if len(chosen[name]) == 0 {
 			continue
 		}
@@ -150,21 +118,21 @@ func loadParts(ctx context.Context, c *client.Client, cluster string, o *loadOpt
 		list = append(list, partLoad{name, &part})
 	}
 	if len(list) == 0 {
-		return []partLoad{{names[0], o}}, nil // the load reports what is wrong with the file
+		return []partLoad{{parts[0].Name, o}}, nil // the load reports what is wrong with the file
 	}
 	return list, nil
 }
 
 // abortLoads ends the loads into the parts of a cluster.
 func abortLoads(ctx context.Context, c *client.Client, cluster string) error {
-	names, _, err := partsOf(ctx, c, cluster)
+	parts, err := admin.New(c).Parts(ctx, cluster)
 	if err != nil {
 		return err
 	}
 	ended := false
 	var none error
-	for _, name := range names {
-		err := admin.New(c).AbortLoad(ctx, name)
+	for _, part := range parts {
+		err := admin.New(c).AbortLoad(ctx, part.Name)
 		switch {
 		case err == nil:
 			ended = true

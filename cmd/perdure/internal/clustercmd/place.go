@@ -1,11 +1,15 @@
 package clustercmd
 
 import (
+	"context"
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/internal/usertext"
@@ -52,4 +56,41 @@ func warnOfDownloads(p *cli.Program, err error) {
 	if err != nil {
 		fmt.Fprintf(p.Stderr, "perdure: warning: each state is downloaded several times, unless TMPDIR names a directory with room: %v\n", err)
 	}
+}
+
+// backupFailure adds the command line's reason to an error of package backup.
+func backupFailure(err error) error {
+	var e *backup.Error
+	if !errors.As(err, &e) {
+		return err
+	}
+	switch e.Reason {
+	case backup.Different, backup.Incomplete, backup.NotEmpty:
+		return cli.Failuref(string(e.Reason), "%w", err)
+	}
+	return cli.Failuref(cli.ReasonFailed, "%w", err)
+}
+
+// warnOfOthers names the backups that the operator may want instead of a choice.
+func warnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, choice *backups.Choice) error {
+	for _, e := range choice.Passed {
+		if !slices.ContainsFunc(choice.Mixed, func(c backups.Copy) bool { return c.In == e }) {
+			fmt.Fprintf(p.Stderr, "perdure: warning: the newer backup %s is not used: %s\n", e.Dir, usertext.Shown(e.Why))
+		}
+	}
+	for _, c := range choice.Mixed {
+		if c.In.Dir != choice.Dir {
+			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s comes from %s, which is %s old\n", cli.Cell(c.Name), c.In.Dir, ageOfBackup(c.In))
+		}
+	}
+	e, err := place.OtherRealm(ctx, choice.Dir)
+	if e != nil {
+		fmt.Fprintf(p.Stderr, "perdure: warning: two realms have used the place, as after an earlier restore or a rehearsal; "+
+			"to restore the other one, give %s\n", e.Dir)
+	}
+	return err
+}
+
+func ageOfBackup(e *backups.Entry) string {
+	return max(0, time.Since(e.Made)).Round(time.Second).String()
 }

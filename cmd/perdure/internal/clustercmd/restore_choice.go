@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-	"time"
 
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
@@ -58,10 +56,6 @@ func chooseBackup(ctx context.Context, p *cli.Program, place *backups.Place, new
 	return nil, cli.Failuref(cli.ReasonFailed, "nothing was changed: %w; run one of these commands, with your other flags", err)
 }
 
-func ageOfBackup(e *backups.Entry) string {
-	return max(0, time.Since(e.Made)).Round(time.Second).String()
-}
-
 func stateOfCopy(c backups.Copy) string {
 	switch {
 	case !c.Whole():
@@ -70,26 +64,6 @@ func stateOfCopy(c backups.Copy) string {
 		return "made without a leader"
 	}
 	return "whole"
-}
-
-// warnOfOthers names the backups that the operator may want instead of a choice.
-func warnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, choice *backups.Choice) error {
-	for _, e := range choice.Passed {
-		if !slices.ContainsFunc(choice.Mixed, func(c backups.Copy) bool { return c.In == e }) {
-			fmt.Fprintf(p.Stderr, "perdure: warning: the newer backup %s is not used: %s\n", e.Dir, usertext.Shown(e.Why))
-		}
-	}
-	for _, c := range choice.Mixed {
-		if c.In.Dir != choice.Dir {
-			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s comes from %s, which is %s old\n", cli.Cell(c.Name), c.In.Dir, ageOfBackup(c.In))
-		}
-	}
-	e, err := place.OtherRealm(ctx, choice.Dir)
-	if e != nil {
-		fmt.Fprintf(p.Stderr, "perdure: warning: two realms have used the place, as after an earlier restore or a rehearsal; "+
-			"to restore the other one, give %s\n", e.Dir)
-	}
-	return err
 }
 
 // verifyChoice verifies a backup, and prints its warnings. Before a restoration, these include its gaps.
