@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -50,8 +51,8 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 		if *keep < 0 || *keep == 0 && cmd.Flags().Changed("keep-last") {
 			return cli.Usagef(cmd, "--keep-last %d: it must be at least 1", *keep)
 		}
-		places := PlacesOf(p, cmd, conn)
-		place, err := places.open(args[0])
+		places := statecli.PlacesOf(p, cmd, conn)
+		place, err := places.Open(args[0])
 		if err != nil {
 			return err
 		}
@@ -68,7 +69,7 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 			}
 		}
 		if err != nil {
-			return backupFailure(err)
+			return statecli.BackupFailure(err)
 		}
 		made := &backups.Added{Dir: args[0]}
 		failed := conn.Work(cmd.Context(), "backup", func(ctx context.Context, c *client.Client) (err error) {
@@ -89,12 +90,12 @@ func BackupCommand(p *cli.Program) *cobra.Command {
 					fmt.Fprintln(p.Stderr, "perdure: warning: "+usertext.Shown(warning.Error()))
 				}
 			}
-			result := BackupResult{Dir: made.Dir, Manifest: made.Manifest, Deleted: made.Deleted, messages: places.messagesIn(made.Dir)}
+			result := BackupResult{Dir: made.Dir, Manifest: made.Manifest, Deleted: made.Deleted, messages: messagesIn(places, made.Dir)}
 			if err := printBackup(p, "backed up", result, *output); err != nil {
 				return err
 			}
 		}
-		return backupFailure(failed)
+		return statecli.BackupFailure(failed)
 	}
 	cmd.AddCommand(backupListCommand(p))
 	return cmd
@@ -121,17 +122,17 @@ func backupListCommand(p *cli.Program) *cobra.Command {
 			"  perdure backup ls s3://acme-backups/perdure -o json",
 		Args: cli.OneArg("DIR"),
 	}
-	places := placesFlag(p, cmd)
+	places := statecli.PlacesFlag(p, cmd)
 	output := cli.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		place, err := places.open(args[0])
+		place, err := places.Open(args[0])
 		if err != nil {
 			return err
 		}
 		defer place.Close()
 		found, err := place.List(cmd.Context())
 		if err != nil {
-			return backupFailure(err)
+			return statecli.BackupFailure(err)
 		}
 		list := BackupList{Backups: append([]*backups.Entry{}, found...)}
 		var unread []string // newer than the last good one
@@ -178,14 +179,14 @@ func printBackups(ctx context.Context, w io.Writer, found []*backups.Entry) {
 
 // backupMeter returns a function that shows the progress of one state file after the other.
 func backupMeter(p *cli.Program, what string) func(backup.Progress) {
-	var meter *StateMeter
+	var meter *statecli.Meter
 	return func(now backup.Progress) {
 		switch {
 		case now.Ended:
 			meter.End()
 			meter = nil
 		case meter == nil:
-			meter = NewStateMeter(p, what)
+			meter = statecli.NewMeter(p, what)
 		default:
 			meter.Of(now.Cluster)(now.StateProgress)
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/amqp/storename"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -55,13 +56,13 @@ func messagesOfBackup(ctx context.Context, e *backups.Entry) string {
 }
 
 // messagesIn returns a function that is messagesText for a cluster of the backup in dir.
-func (s Places) messagesIn(dir string) func(backup.Cluster) string {
+func messagesIn(s statecli.Places, dir string) func(backup.Cluster) string {
 	return func(c backup.Cluster) string {
-		f, err := s.state(strings.TrimSuffix(dir, "/")+"/"+c.File.Name, false)
+		f, err := s.State(strings.TrimSuffix(dir, "/")+"/"+c.File.Name, false)
 		if err != nil {
 			return unknownCount
 		}
 		defer f.Close() // it was only read
-		return messagesText(f.ctx, f.open)
+		return messagesText(f.Ctx, f.Open)
 	}
 }

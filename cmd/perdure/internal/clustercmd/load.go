@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/amqp/storename"
 )
 
@@ -32,7 +33,7 @@ func clusterLoadCommand(p *cli.Program) *cobra.Command {
 		Short: "Load a saved state into a cluster",
 		Long: "FILE is on this machine, or with --from-server in the state directory of that server, which\n" +
 			"renames it to .loaded afterwards. The command checks the whole file before it changes anything,\n" +
-			"and all of the state becomes visible at once.\n" + fileHelp + "\n\n" +
+			"and all of the state becomes visible at once.\n" + statecli.FileHelp + "\n\n" +
 			"The cluster must be unused, or suspended. --replace deletes the former content of a suspended\n" +
 			"cluster. The cluster is suspended afterwards. The load continues when the leader changes. If the\n" +
 			"command fails, repeat it: it continues. --abort ends the load.",
@@ -66,7 +67,7 @@ func clusterRestoreCommand(p *cli.Program) *cobra.Command {
 		Use:   "restore CLUSTER {FILE | --from-server S FILE}",
 		Short: "Load a saved state into an unused cluster, and resume it",
 		Long: "Does the same as perdure cluster load and then perdure cluster resume. The command refuses a\n" +
-			"cluster that has been used, suspended or not: see perdure cluster load --replace.\n" + fileHelp,
+			"cluster that has been used, suspended or not: see perdure cluster load --replace.\n" + statecli.FileHelp,
 		Example: "  perdure cluster restore main main.state\n" +
 			"  perdure cluster restore main main.state --map default=orders",
 	}
@@ -118,7 +119,7 @@ func loadedBefore(ctx context.Context, p *cli.Program, c *client.Client, cluster
 	if err != nil {
 		return false // the load itself will return the error
 	}
-	meter := NewStateMeter(p, "checked")
+	meter := statecli.NewMeter(p, "checked")
 	defer meter.End()
 	l, err := admin.New(c).LoadCluster(ctx, cluster, admin.LoadRequest{Open: open, DryRun: true, Rename: o.renamed, Progress: meter.Of("")})
 	return err == nil && l.AlreadyLoaded
@@ -201,7 +202,7 @@ func runLoad(p *cli.Program, cmd *cobra.Command, o *loadOptions, do func(ctx con
 			o.source.file = args[1]
 		}
 		if o.source.server == "" && backups.InBucket(o.source.file) {
-			f, err := PlacesOf(p, cmd, conn).state(o.source.file, true)
+			f, err := statecli.PlacesOf(p, cmd, conn).State(o.source.file, true)
 			if err != nil {
 				return err
 			}
@@ -241,7 +242,7 @@ func load(ctx context.Context, p *cli.Program, c *client.Client, cluster string,
 	if err != nil {
 		return err
 	}
-	meter := NewStateMeter(p, "checked")
+	meter := statecli.NewMeter(p, "checked")
 	defer meter.End()
 	l, err := admin.New(c).LoadCluster(ctx, cluster, admin.LoadRequest{
 		Open: open, Replace: o.replace, DryRun: o.dryRun, Rename: o.renamed, Progress: meter.Of(""),

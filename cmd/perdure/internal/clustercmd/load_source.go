@@ -12,6 +12,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -19,8 +20,8 @@ import (
 type stateSource struct {
 	server   string // the server whose state directory has the file; empty: this machine
 	file     string
-	inBucket *StateFile // the open file, if it is in a bucket
-	stores   []string   // load only these stores; none: all
+	inBucket *statecli.File // the open file, if it is in a bucket
+	stores   []string       // load only these stores; none: all
 }
 
 // opener returns a function that opens the file. The function can be called several times.
@@ -32,7 +33,7 @@ func (s *stateSource) opener(ctx context.Context, c *client.Client) (func() (io.
 			return nil, err
 		}
 	} else if s.inBucket != nil {
-		open = func() (io.ReadCloser, error) { return s.inBucket.open(ctx) }
+		open = func() (io.ReadCloser, error) { return s.inBucket.Open(ctx) }
 	} else {
 		open = func() (io.ReadCloser, error) { return openRegular(ctx, s.file) }
 	}
@@ -86,7 +87,7 @@ func openRegular(ctx context.Context, name string) (io.ReadCloser, error) {
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return regular{bufio.NewReaderSize(watched{ctx, f}, 1<<20), f}, nil
+	return regular{bufio.NewReaderSize(statecli.Until(ctx, f), 1<<20), f}, nil
 }
 
 // picked is a file with only the chosen stores. It is produced while it is read.

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client/backup"
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 )
 
 // RestoreCommand returns perdure restore.
@@ -54,24 +55,24 @@ func RestoreCommand(p *cli.Program) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		place, err := PlacesOf(p, cmd, conn).open(args[0])
+		place, err := statecli.PlacesOf(p, cmd, conn).Open(args[0])
 		if err != nil {
 			return err
 		}
 		defer place.Close()
 		b, err := chooseBackup(cmd.Context(), p, place, *newest, *output)
 		if err != nil {
-			return backupFailure(err)
+			return statecli.BackupFailure(err)
 		}
 		defer b.Close()
 		if err := verifyChoice(cmd.Context(), p, place, b, !*check); err != nil { // find damage before waiting for servers
-			return backupFailure(err)
+			return statecli.BackupFailure(err)
 		}
 		result := BackupResult{Dir: b.Dir, Manifest: b.Manifest}
 		result.messages = func(c backup.Cluster) string { return messagesText(cmd.Context(), b.File(c).Open) }
 		needed, err := b.Servers(backup.WithServerMap(servers))
 		if err != nil {
-			return backupFailure(err)
+			return statecli.BackupFailure(err)
 		}
 		if *check {
 			if err := printChecked(p, result, needed, *output); err != nil {
@@ -135,7 +136,7 @@ func RestoreFailure(err error, dir string, m *backup.Manifest) error {
 			}
 		}
 	}
-	return backupFailure(err)
+	return statecli.BackupFailure(err)
 }
 
 // splitPairs splits the values that are lists of pairs, as --core takes them. Other commas belong to a name.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/perdure/perdure/client/backup/backups"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -40,13 +41,13 @@ func chooseBackup(ctx context.Context, p *cli.Program, place *backups.Place, new
 	var rows [][]any
 	for _, e := range undecided.Backups {
 		if len(e.Copies()) == 0 {
-			rows = append(rows, []any{e.Name, ageOfBackup(e), "-", "-", string(e.State)})
+			rows = append(rows, []any{e.Name, statecli.AgeOfBackup(e), "-", "-", string(e.State)})
 		}
 		for _, c := range e.Copies() {
-			rows = append(rows, []any{e.Name, ageOfBackup(e), c.Name, messagesText(ctx, c.Open), stateOfCopy(c)})
+			rows = append(rows, []any{e.Name, statecli.AgeOfBackup(e), c.Name, messagesText(ctx, c.Open), stateOfCopy(c)})
 		}
 		for _, c := range e.Missing() {
-			rows = append(rows, []any{e.Name, ageOfBackup(e), c.Name, "-", "missing"})
+			rows = append(rows, []any{e.Name, statecli.AgeOfBackup(e), c.Name, "-", "missing"})
 		}
 	}
 	cli.PrintTable(p.Stderr, []string{"backup", "age", "cluster", "messages", "copy"}, rows)
@@ -68,12 +69,12 @@ func stateOfCopy(c backups.Copy) string {
 
 // verifyChoice verifies a backup, and prints its warnings. Before a restoration, these include its gaps.
 func verifyChoice(ctx context.Context, p *cli.Program, place *backups.Place, b *backups.Choice, restores bool) error {
-	if err := warnOfOthers(ctx, p, place, b); err != nil {
+	if err := statecli.WarnOfOthers(ctx, p, place, b); err != nil {
 		return err
 	}
 	if restores {
 		size, _ := backups.Totals(b.Manifest)
-		warnOfDownloads(p, b.KeepDownloads(size))
+		statecli.WarnOfDownloads(p, b.KeepDownloads(size))
 	}
 	meter := p.Meter(cli.Step{What: "checking " + b.Dir})
 	err := b.Verify(ctx)

@@ -9,6 +9,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 )
 
 func clusterBackupCommand(p *cli.Program) *cobra.Command {
@@ -42,7 +43,7 @@ func backUpThere(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	if len(services) == 0 {
 		services = []string{""} // an empty name means the leader
 	}
-	meter := NewStateMeter(p, "saved")
+	meter := statecli.NewMeter(p, "saved")
 	defer meter.End()
 	files := []SavedFile{}
 	err := inTurn(ctx, services, func(service string) error {

@@ -13,6 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/wholefile"
 )
 
@@ -32,7 +33,7 @@ func saveHere(ctx context.Context, p *cli.Program, c *client.Client, cluster str
 			err = e
 		}
 	}()
-	meter := NewStateMeter(p, "saved")
+	meter := statecli.NewMeter(p, "saved")
 	defer meter.End()
 	request := admin.SaveRequest{
 		Stores: o.stores, Online: o.online, Progress: meter.Of(""),
@@ -83,7 +84,7 @@ func saveServices(ctx context.Context, p *cli.Program, c *client.Client, cluster
 	if err != nil {
 		return nil, err
 	}
-	meter := NewStateMeter(p, "saved")
+	meter := statecli.NewMeter(p, "saved")
 	defer meter.End()
 	files, errs := make([]SavedFile, len(names)), make([]error, len(names))
 	save := func(i int) {

@@ -14,6 +14,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message/portable"
@@ -35,7 +36,7 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 		Args: cli.OneArg("CLUSTER"),
 	}
 	conn := cli.ConnectionFlags(cmd)
-	format := ExportFlag(cmd)
+	format := statecli.ExportFlag(cmd)
 	q := lostFlags(cmd)
 	definitions := cmd.Flags().Bool("definitions", false, "print the lost queues, exchanges and bindings instead, as input for amqp import")
 	return conn.RunWork(func(ctx context.Context, c *client.Client, args []string) error {
@@ -48,7 +49,7 @@ func siteLostCommand(p *cli.Program) *cobra.Command {
 		}
 		var report *admin.LostReport
 		var found SiteRecovery
-		err := format.print(p, func(w *portable.Writer) (err error) {
+		err := format.Print(p, func(w *portable.Writer) (err error) {
 			report, err = admin.New(c).LostMessages(ctx, q.LostQuery, func(l *client.LostMessage) error {
 				found.count(l)
 				r := &portable.Record{Store: l.Store, Durables: l.Durables, ID: l.ID, Stamp: l.Stamp, Message: l.Message}

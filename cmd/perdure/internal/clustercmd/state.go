@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/store/statefile"
 )
@@ -19,7 +20,7 @@ func StateCommand(p *cli.Program) *cobra.Command {
 		Short: "Look into files of saved states, without a server",
 		Long: "A state file holds the stores of a cluster with their messages, and the state of durables and\n" +
 			"publisher sessions. show reads only the beginning of a file. verify, diff and export check the whole\n" +
-			"file before they print anything.\n" + fileHelp,
+			"file before they print anything.\n" + statecli.FileHelp,
 		Example: "  perdure state show main.state\n" +
 			"  perdure state verify main.state\n" +
 			"  perdure state diff main.state main.state.backup",
@@ -38,9 +39,9 @@ func stateInspectCommand(p *cli.Program) *cobra.Command {
 		Args:    cli.OneArg("FILE"),
 	}
 	output := cli.OutputFlag(cmd)
-	places := placesFlag(p, cmd)
+	places := statecli.PlacesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := places.state(args[0], false)
+		f, err := places.State(args[0], false)
 		if err != nil {
 			return err
 		}
@@ -94,9 +95,9 @@ func stateVerifyCommand(p *cli.Program) *cobra.Command {
 		Args:    cli.OneArg("FILE"),
 	}
 	output := cli.OutputFlag(cmd)
-	places := placesFlag(p, cmd)
+	places := statecli.PlacesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		f, err := places.state(args[0], false)
+		f, err := places.State(args[0], false)
 		if err != nil {
 			return err
 		}
@@ -149,14 +150,14 @@ func stateExportCommand(p *cli.Program) *cobra.Command {
 	}
 	var sel statefile.Selection
 	cmd.Flags().StringVar(&sel.Store, "store", "", "only messages of this store")
-	parse := SelectionFlags(cmd, &sel)
-	output := ExportFlag(cmd)
-	places := placesFlag(p, cmd)
+	parse := statecli.SelectionFlags(cmd, &sel)
+	output := statecli.ExportFlag(cmd)
+	places := statecli.PlacesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if err := parse(); err != nil {
 			return err
 		}
-		f, err := places.state(args[0], true)
+		f, err := places.State(args[0], true)
 		if err != nil {
 			return err
 		}

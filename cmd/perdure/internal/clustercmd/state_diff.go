@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -37,7 +38,7 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 	limit := cmd.Flags().Int("count", 50, "show at most this many differences")
 	cli.Alias(cmd, "count", "limit")
 	output := cli.OutputFlag(cmd)
-	places := placesFlag(p, cmd)
+	places := statecli.PlacesFlag(p, cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if *limit < 1 {
 			return cli.Usagef(cmd, "--count %d: it must be 1 or more", *limit)
@@ -48,7 +49,7 @@ func stateDiffCommand(p *cli.Program) *cobra.Command {
 		defer meter.End()
 		var both uint64 // bytes
 		for i, name := range args {
-			f, err := places.state(name, true)
+			f, err := places.State(name, true)
 			if err != nil {
 				return err
 			}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/message/portable"
@@ -31,7 +32,7 @@ func stateSalvageCommand(p *cli.Program) *cobra.Command {
 		Args:    cli.OneArg("DIR"),
 	}
 	only := cmd.Flags().String("store", "", "only messages of this store")
-	output := ExportFlag(cmd)
+	output := statecli.ExportFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		found, files, err := salvage.InDirectory(args[0])
 		if err != nil {
@@ -39,7 +40,7 @@ func stateSalvageCommand(p *cli.Program) *cobra.Command {
 		}
 		defer files.Close() // they were only read
 		numbers := map[string]uint64{}
-		if err := output.print(p, func(w *portable.Writer) error {
+		if err := output.Print(p, func(w *portable.Writer) error {
 			for _, b := range found.Batches {
 				if *only != "" && b.Store != *only {
 					continue

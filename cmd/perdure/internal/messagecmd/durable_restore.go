@@ -14,7 +14,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/internal/alias"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/message"
@@ -75,7 +75,7 @@ func durableRestoreCommand(p *cli.Program) *cobra.Command {
 		if err := r.find(ctx); err != nil {
 			return err
 		}
-		if r.file, err = clustercmd.PlacesOf(p, cmd, conn).StateWith(args[2], args[0]); err != nil {
+		if r.file, err = statecli.PlacesOf(p, cmd, conn).StateWith(args[2], args[0]); err != nil {
 			return err
 		}
 		defer r.file.Close() // it was only read
@@ -103,7 +103,7 @@ type refill struct {
 	recovery client.Recovery
 	insists  bool // the operator has given the round
 	output   cli.Format
-	file     *clustercmd.StateFile
+	file     *statecli.File
 	result   DurableRestored
 
 	batch []*client.LostMessage

@@ -13,7 +13,7 @@ import (
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
-	"github.com/perdure/perdure/cmd/perdure/internal/clustercmd"
+	"github.com/perdure/perdure/cmd/perdure/internal/statecli"
 	"github.com/perdure/perdure/store/statefile"
 )
 
@@ -49,9 +49,9 @@ func storeExportCommand(p *cli.Program) *cobra.Command {
 		Args: cli.ArgsBetween(1, 2, "STORE"), // the store's cluster may come first
 	}
 	var sel statefile.Selection
-	parse := clustercmd.SelectionFlags(cmd, &sel)
+	parse := statecli.SelectionFlags(cmd, &sel)
 	conn := cli.ConnectionFlags(cmd)
-	output := clustercmd.ExportFlag(cmd)
+	output := statecli.ExportFlag(cmd)
 	return conn.Run(func(cmd *cobra.Command, args []string) error {
 		if err := parse(); err != nil {
 			return err
@@ -71,7 +71,7 @@ func storeExportCommand(p *cli.Program) *cobra.Command {
 
 // exportStore receives the state of the store into a temporary file. It prints the messages after it
 // has received and verified all of them.
-func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster string, sel statefile.Selection, f clustercmd.ExportFormat) (err error) {
+func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster string, sel statefile.Selection, f statecli.ExportFormat) (err error) {
 	temp, err := os.CreateTemp("", "perdure-export-*")
 	if err != nil {
 		return fmt.Errorf("temporary file: %w", err)
@@ -84,7 +84,7 @@ func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	} else {
 		defer func() { err = errors.Join(err, temp.Close(), os.Remove(temp.Name())) }()
 	}
-	meter := clustercmd.NewStateMeter(p, "received")
+	meter := statecli.NewMeter(p, "received")
 	_, err = admin.New(c).SaveCluster(ctx, cluster, admin.SaveRequest{
 		Stores: []string{sel.Store}, Online: true, Progress: meter.Of(""),
 		Out: func() (io.Writer, error) {
@@ -98,7 +98,7 @@ func exportStore(ctx context.Context, p *cli.Program, c *client.Client, cluster 
 	if err != nil {
 		return err
 	}
-	err = clustercmd.ReadState(ctx, temp).Export(p, sel, f)
+	err = statecli.Read(ctx, temp).Export(p, sel, f)
 	if lack, ok := strings.CutPrefix(fmt.Sprint(err), "statefile: the file has "); ok { // the user has named no file
 		return &reworded{fmt.Sprintf("store %s has %s; perdure durable ls lists its durables", cli.Cell(sel.Store), strings.TrimSuffix(lack, " there")), err}
 	}

@@ -1,4 +1,4 @@
-package clustercmd
+package statecli
 
 import (
 	"bufio"
@@ -81,18 +81,18 @@ func SelectionFlags(cmd *cobra.Command, sel *statefile.Selection) (parse func() 
 }
 
 // Export verifies the file, and then prints the selected messages.
-func (f *StateFile) Export(p *cli.Program, sel statefile.Selection, format ExportFormat) error {
+func (f *File) Export(p *cli.Program, sel statefile.Selection, format ExportFormat) error {
 	meter := p.Meter(cli.Step{})
 	defer meter.End()
 	_, each, err := f.Records(meter, sel)
 	if err != nil {
 		return err
 	}
-	return format.print(p, func(w *portable.Writer) error { return each(w.Write) })
+	return format.Print(p, func(w *portable.Writer) error { return each(w.Write) })
 }
 
 // Records verifies the file. each then yields the selected messages, and reuses them.
-func (f *StateFile) Records(meter *cli.Meter, sel statefile.Selection) (_ *statefile.Manifest, each func(func(*portable.Record) error) error, _ error) {
+func (f *File) Records(meter *cli.Meter, sel statefile.Selection) (_ *statefile.Manifest, each func(func(*portable.Record) error) error, _ error) {
 	f.Show(meter, "checking")
 	manifest, _, err := f.Verify()
 	if err != nil {
@@ -139,8 +139,8 @@ func independentMaps(manifest *statefile.Manifest) func(*statefile.Message) []st
 	}
 }
 
-// print prints the records that fill writes.
-func (f ExportFormat) print(p *cli.Program, fill func(*portable.Writer) error) error {
+// Print prints the records that fill writes.
+func (f ExportFormat) Print(p *cli.Program, fill func(*portable.Writer) error) error {
 	out := bufio.NewWriterSize(p.Stdout, 1<<16)
 	to := io.Writer(out)
 	if f.format != portable.CSV {

@@ -1,4 +1,4 @@
-package clustercmd
+package statecli
 
 import (
 	"context"
@@ -27,14 +27,14 @@ func PlacesOf(p *cli.Program, cmd *cobra.Command, conn *cli.Connection) Places {
 	return Places{p, cmd, func() time.Duration { return conn.Patience(backups.Patience) }}
 }
 
-// placesFlag declares --timeout for a command that needs no server.
-func placesFlag(p *cli.Program, cmd *cobra.Command) Places {
+// PlacesFlag declares --timeout for a command that needs no server.
+func PlacesFlag(p *cli.Program, cmd *cobra.Command) Places {
 	timeout := cmd.Flags().Duration("timeout", backups.Patience, "how long to wait for a bucket that makes no progress")
 	return Places{p, cmd, func() time.Duration { return *timeout }}
 }
 
-// open returns a place that says what it waits for. The caller closes it.
-func (s Places) open(name string) (*backups.Place, error) {
+// Open returns a place that says what it waits for. The caller closes it.
+func (s Places) Open(name string) (*backups.Place, error) {
 	patience := s.patience()
 	if patience <= 0 && backups.InBucket(name) {
 		return nil, cli.Usagef(s.cmd, "--timeout %v: it must be positive", patience)
@@ -51,15 +51,15 @@ func (s Places) open(name string) (*backups.Place, error) {
 	return place, nil
 }
 
-// warnOfDownloads explains an error with which a download is not kept.
-func warnOfDownloads(p *cli.Program, err error) {
+// WarnOfDownloads explains an error with which a download is not kept.
+func WarnOfDownloads(p *cli.Program, err error) {
 	if err != nil {
 		fmt.Fprintf(p.Stderr, "perdure: warning: each state is downloaded several times, unless TMPDIR names a directory with room: %v\n", err)
 	}
 }
 
-// backupFailure adds the command line's reason to an error of package backup.
-func backupFailure(err error) error {
+// BackupFailure adds the command line's reason to an error of package backup.
+func BackupFailure(err error) error {
 	var e *backup.Error
 	if !errors.As(err, &e) {
 		return err
@@ -71,8 +71,8 @@ func backupFailure(err error) error {
 	return cli.Failuref(cli.ReasonFailed, "%w", err)
 }
 
-// warnOfOthers names the backups that the operator may want instead of a choice.
-func warnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, choice *backups.Choice) error {
+// WarnOfOthers names the backups that the operator may want instead of a choice.
+func WarnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, choice *backups.Choice) error {
 	for _, e := range choice.Passed {
 		if !slices.ContainsFunc(choice.Mixed, func(c backups.Copy) bool { return c.In == e }) {
 			fmt.Fprintf(p.Stderr, "perdure: warning: the newer backup %s is not used: %s\n", e.Dir, usertext.Shown(e.Why))
@@ -80,7 +80,7 @@ func warnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, cho
 	}
 	for _, c := range choice.Mixed {
 		if c.In.Dir != choice.Dir {
-			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s comes from %s, which is %s old\n", cli.Cell(c.Name), c.In.Dir, ageOfBackup(c.In))
+			fmt.Fprintf(p.Stderr, "perdure: warning: cluster %s comes from %s, which is %s old\n", cli.Cell(c.Name), c.In.Dir, AgeOfBackup(c.In))
 		}
 	}
 	e, err := place.OtherRealm(ctx, choice.Dir)
@@ -91,6 +91,6 @@ func warnOfOthers(ctx context.Context, p *cli.Program, place *backups.Place, cho
 	return err
 }
 
-func ageOfBackup(e *backups.Entry) string {
+func AgeOfBackup(e *backups.Entry) string {
 	return max(0, time.Since(e.Made)).Round(time.Second).String()
 }

@@ -1,4 +1,4 @@
-package clustercmd
+package statecli
 
 import (
 	"fmt"
@@ -10,9 +10,9 @@ import (
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
-// StateMeter shows the progress of state files. On a terminal it uses a [cli.Meter]; otherwise it
+// Meter shows the progress of state files. On a terminal it uses a [cli.Meter]; otherwise it
 // prints a line each second. Several goroutines may report to it.
-type StateMeter struct {
+type Meter struct {
 	w     io.Writer
 	meter *cli.Meter // nil if w is not a terminal
 	what  string     // the verb for the counted bytes, such as "saved"
@@ -26,14 +26,14 @@ type StateMeter struct {
 	shown   time.Time // time of the last update
 }
 
-// NewStateMeter returns a meter. It shows the verb what, such as "saved".
-func NewStateMeter(p *cli.Program, what string) *StateMeter {
+// NewMeter returns a meter. It shows the verb what, such as "saved".
+func NewMeter(p *cli.Program, what string) *Meter {
 	now := time.Now()
-	return &StateMeter{w: p.Stderr, meter: p.Meter(cli.Step{What: what}), what: what, files: map[string]admin.StateProgress{}, began: now, shown: now}
+	return &Meter{w: p.Stderr, meter: p.Meter(cli.Step{What: what}), what: what, files: map[string]admin.StateProgress{}, began: now, shown: now}
 }
 
 // Of returns the function that reports the progress of one of the files.
-func (m *StateMeter) Of(file string) func(admin.StateProgress) {
+func (m *Meter) Of(file string) func(admin.StateProgress) {
 	return func(now admin.StateProgress) {
 		m.mu.Lock()
 		defer m.mu.Unlock()
@@ -51,7 +51,7 @@ func (m *StateMeter) Of(file string) func(admin.StateProgress) {
 }
 
 // step counts messages if their total is known, because the size of a file is not.
-func (m *StateMeter) step() cli.Step {
+func (m *Meter) step() cli.Step {
 	sum := m.sum()
 	if sum.TotalMessages > 0 {
 		return cli.Step{What: m.what, Done: sum.Messages, Total: sum.TotalMessages, Noun: "message", Note: cli.BytesText(sum.Bytes)}
@@ -64,7 +64,7 @@ func (m *StateMeter) step() cli.Step {
 }
 
 // sum adds up all files.
-func (m *StateMeter) sum() (sum admin.StateProgress) {
+func (m *Meter) sum() (sum admin.StateProgress) {
 	for _, f := range m.files {
 		sum.Bytes, sum.Messages, sum.TotalMessages = sum.Bytes+f.Bytes, sum.Messages+f.Messages, sum.TotalMessages+f.TotalMessages
 	}
@@ -74,7 +74,7 @@ func (m *StateMeter) sum() (sum admin.StateProgress) {
 // rateAfter is the shortest time over which a rate is meaningful.
 const rateAfter = time.Second / 2
 
-func (m *StateMeter) show() {
+func (m *Meter) show() {
 	sum := m.sum()
 	text := fmt.Sprintf("%s %s", m.what, cli.BytesText(sum.Bytes))
 	switch {
@@ -94,4 +94,4 @@ func (m *StateMeter) show() {
 }
 
 // End clears the line on a terminal.
-func (m *StateMeter) End() { m.meter.End() }
+func (m *Meter) End() { m.meter.End() }

@@ -1,4 +1,4 @@
-package clustercmd
+package statecli
 
 import (
 	"context"
@@ -13,24 +13,24 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// fileHelp describes the address of a state file.
-const fileHelp = "FILE may be s3://BUCKET/PREFIX/BACKUP/CLUSTER.state; perdure backup ls shows the backups."
+// FileHelp describes the address of a state file.
+const FileHelp = "FILE may be s3://BUCKET/PREFIX/BACKUP/CLUSTER.state; perdure backup ls shows the backups."
 
-// state opens a state file on this machine, or in a bucket. again says that the caller reads it more than once.
-func (s Places) state(name string, again bool) (*StateFile, error) {
+// State opens a state file on this machine, or in a bucket. again says that the caller reads it more than once.
+func (s Places) State(name string, again bool) (*File, error) {
 	ctx := s.cmd.Context()
 	if !backups.InBucket(name) {
 		f, err := os.Open(name)
 		if err != nil {
 			return nil, fmt.Errorf("state file: %w", err)
 		}
-		return ReadState(ctx, f), nil
+		return Read(ctx, f), nil
 	}
 	slash := strings.LastIndexByte(name, '/')
 	if !backups.InBucket(name[:slash]) {
-		return nil, cli.Usagef(s.cmd, "%s names no file: %s", name, fileHelp)
+		return nil, cli.Usagef(s.cmd, "%s names no file: %s", name, FileHelp)
 	}
-	place, err := s.open(name[:slash])
+	place, err := s.Open(name[:slash])
 	if err != nil {
 		return nil, err
 	}
@@ -40,14 +40,14 @@ func (s Places) state(name string, again bool) (*StateFile, error) {
 		return nil, fmt.Errorf("state file: %w", err)
 	}
 	if again {
-		warnOfDownloads(s.p, file.KeepDownload())
+		WarnOfDownloads(s.p, file.KeepDownload())
 	}
 	return stateIn(ctx, place, file), nil
 }
 
 // stateIn returns a state file that takes its place over.
-func stateIn(ctx context.Context, place *backups.Place, file *backups.File) *StateFile {
-	return &StateFile{ctx: ctx, name: file.String(), size: file.Size, open: file.Open, release: func() error {
+func stateIn(ctx context.Context, place *backups.Place, file *backups.File) *File {
+	return &File{Ctx: ctx, name: file.String(), size: file.Size, Open: file.Open, release: func() error {
 		file.Close()
 		place.Close()
 		return nil
@@ -55,20 +55,20 @@ func stateIn(ctx context.Context, place *backups.Place, file *backups.File) *Sta
 }
 
 // StateWith opens the state that has a store. name is a state file, a backup, or a series, whose newest copy counts.
-func (s Places) StateWith(name, store string) (*StateFile, error) {
+func (s Places) StateWith(name, store string) (*File, error) {
 	if info, err := os.Stat(name); err == nil && !info.IsDir() || backups.InBucket(name) && strings.HasSuffix(name, ".state") {
-		return s.state(name, true)
+		return s.State(name, true)
 	}
-	place, err := s.open(name)
+	place, err := s.Open(name)
 	if err != nil {
 		return nil, err
 	}
 	file, err := s.fileWith(s.cmd.Context(), place, store)
 	if err != nil {
 		place.Close()
-		return nil, backupFailure(err)
+		return nil, BackupFailure(err)
 	}
-	warnOfDownloads(s.p, file.KeepDownload())
+	WarnOfDownloads(s.p, file.KeepDownload())
 	f := stateIn(s.cmd.Context(), place, file)
 	f.OfSeries = file.Dir() != place.String()
 	return f, nil
@@ -80,7 +80,7 @@ func (s Places) fileWith(ctx context.Context, place *backups.Place, store string
 	if err != nil {
 		return nil, err
 	}
-	if err := warnOfOthers(ctx, s.p, place, choice); err != nil {
+	if err := WarnOfOthers(ctx, s.p, place, choice); err != nil {
 		return nil, err
 	}
 	var best statefile.StoreSummary

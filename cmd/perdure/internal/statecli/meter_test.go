@@ -1,4 +1,4 @@
-package clustercmd
+package statecli
 
 import (
 	"strings"
@@ -15,7 +15,7 @@ import (
 func TestStateMeter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
-		m := NewStateMeter((&cli.Program{Stderr: &out}), "checked")
+		m := NewMeter((&cli.Program{Stderr: &out}), "checked")
 		tell := m.Of("")
 		for _, now := range []admin.StateProgress{
 			{Bytes: 1 << 20},
