@@ -8,7 +8,7 @@ import (
 	"github.com/perdure/perdure/internal/forgateway"
 )
 
-// Only this module can use the calls of this file, because their arguments have internal types.
+// Only this module can use the calls of this file, because their arguments or results have internal types.
 
 // ShareRouter is for package admin.
 func (c *Client) ShareRouter(to **route.Router) { *to = c.router }
@@ -39,4 +39,22 @@ func (s *Subscription) ReceiveWithState(ctx context.Context, state *forgateway.Q
 
 func queueStateOf(m *perdurepb.Glance) forgateway.QueueState {
 	return forgateway.QueueState{Ready: m.Ready, Lineage: m.Lineage, Head: m.Head}
+}
+
+// Place is for gateways. It returns where a watcher with [WithNewSnapshots] is after a delivery that comes before the end of its snapshot.
+func (d Delivery) Place() forgateway.Place {
+	e := d.event()
+	if e == nil {
+		return forgateway.Place{}
+	}
+	return forgateway.Place{After: uint64(d.ID()), Until: e.began, History: historyOf(d.Version().Lineage, d.MapID())}
+}
+
+// AfterPlace is for gateways. It makes a watch yield the remaining present values, and then the end of the snapshot. If the watch cannot
+// continue there, it begins again as with [WithNewSnapshots].
+func AfterPlace(p forgateway.Place) WatchOption {
+	return watchOption(func(w *watchConfig) {
+		w.AfterId, w.UntilId, w.Start = p.After, p.Until, perdurepb.WatchKeysRequest_START_VERSION
+		w.snapshots, w.place = true, &p
+	})
 }

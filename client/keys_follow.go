@@ -308,3 +308,26 @@ func bodyOf(v *perdurepb.KeyedValue) []byte {
 	}
 	return m.Body
 }
+
+// continues reports whether a stream is of the map whose keys the application has, and remembers that map.
+func (f *follower) continues(o *perdurepb.KeysOpened) bool {
+	id := o.GetDurableId()
+	if p := f.place; p != nil {
+		f.place = nil
+		if p.History != historyOf(o.GetLineage(), id) {
+			return false
+		}
+	}
+	// A fork or a move changes the id, too. So only a follower that may read all values again at any time compares it.
+	if mayReadAgain := f.known != nil || f.snapshots; id == 0 || !mayReadAgain {
+		return true
+	}
+	if f.mapID != 0 && f.mapID != id {
+		return false
+	}
+	f.mapID = id
+	return true
+}
+
+// historyOf joins the lineage of a store and the id of its map. The result is never that lineage, because the factor is odd.
+func historyOf(lineage, mapID uint64) uint64 { return lineage ^ (mapID+1)*0x9e3779b97f4a7c15 }
