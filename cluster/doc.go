@@ -39,25 +39,25 @@
 // is sent under its old id. These copies may have lost something: a memory copy after a
 // restart, an async copy after a power loss, an empty directory of a known replica, and
 // a log shorter than its watermark or its state. A log from an older copy of a disk is
-// fenced when another member proves that: see past.go. A new replica can take the place of a
+// fenced when another member proves that: see membership_olddisk.go. A new replica can take the place of a
 // fenced one: see membership.go.
 //
 // # Elections
 //
 // When a leader's server goes down, the others elect a successor before an
 // election timeout has passed, unless disks or the network are slow. See
-// election.go.
+// replica_election.go.
 //
 // # Standby sites
 //
-// A voter can become a learner in place (demote.go). A group can commit only what a majority
-// of some learners has, too (gate.go).
+// A voter can become a learner in place (membership_demote.go). A group can commit only what a majority
+// of some learners has, too (standby_gate.go).
 //
 // # Quiet groups
 //
 // A group without traffic stops ticking and sends nothing. Instead of its
 // heartbeats, the keepalives between servers show that the members are alive. See
-// quiet.go.
+// replica_quiet.go.
 //
 // # What it does not do
 //

@@ -36,7 +36,7 @@ import (
 //
 // A read replica also has a vacant seat, which never gets a vote: its replica stays a learner. A
 // leader that does not know which seats the group shall have gives no vacant seat a vote, so it
-// need not know the read replicas. A voter becomes a read replica in place: see demote.go.
+// need not know the read replicas. A voter becomes a read replica in place: see membership_demote.go.
 //
 // The servers learn of a new definition one after the other. So each change says which
 // revision of the definition its leader knew, and a leader that knows only an earlier one

@@ -70,7 +70,7 @@ type Options struct {
 	// Gather is the longest time for which small proposals wait while an entry is being replicated,
 	// so that they share the next one. With 0 they never wait, and no follower is a spare.
 	Gather time.Duration
-	// Wary is how long a replica that starts waits for silent members before it votes: see past.go. With 0 it
+	// Wary is how long a replica that starts waits for silent members before it votes: see membership_olddisk.go. With 0 it
 	// exchanges no testimonies, and its term never leaps.
 	Wary time.Duration
 	// Seed draws the jitter of campaigns, and the leap of a term. Each start needs another one.

@@ -164,7 +164,7 @@ type Replica struct {
 	votes      []*pb.Message // that came before the term of this candidate was on disk
 	readers    []reader
 	contact    int64  // Mono of the last message of a leader that this replica followed; 0 if there was none
-	current    bool   // it has caught up once; see caughtup.go
+	current    bool   // it has caught up once; see replica_caughtup.go
 	told       uint64 // commit index in the last append of a leader; nothingTold if none came since the start or a snapshot
 }
 

@@ -9,7 +9,7 @@ import (
 )
 
 // One small command can delete millions of messages, and all stores of the cluster wait for its turn. So an entry does one
-// piece of such work (see effort.go), and leaves the rest as a chore. While there is a chore, an Advance is due, and does the next piece.
+// piece of such work (see chores_steps.go), and leaves the rest as a chore. While there is a chore, an Advance is due, and does the next piece.
 // For example, a durable with 20,000,000 single messages is gone with the entry that deletes it. Its store then
 // shrinks during 305 Advances.
 //

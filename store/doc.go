@@ -23,7 +23,7 @@
 //
 // # Commands
 //
-// The first byte of a command is its kind. The table in kinds.go has a row for each kind,
+// The first byte of a command is its kind. The table in command_kinds.go has a row for each kind,
 // with the feature and the [Level] that it needs. A function such as [AppendPause] encodes
 // a command. Beside publishing and settling, commands do these things:
 //

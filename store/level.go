@@ -59,7 +59,7 @@ const (
 	LevelRejected Level = 2
 	// LevelResend gives the messages that a link sends again a reprieve from its limits.
 	LevelResend Level = 2
-	// LevelQueues adds priorities, the rules of condemn.go and refusal.go, and their commands.
+	// LevelQueues adds priorities, the rules of deadletter_condemn.go and limits_refuse.go, and their commands.
 	LevelQueues Level = 2
 	// LevelRecover lets a transaction recover messages and deletions. For that, a store keeps the origins of all messages
 	// that links have brought, and records what links bring after a fork.

@@ -104,7 +104,7 @@ type posting struct {
 	unheard      bool // the publisher gets no answer
 
 	recovery *statepb.Recovery // nil unless a fork has cut the messages off
-	belated  bool              // see belated.go
+	belated  bool              // see recover_belated.go
 	trail    []string          // see Forward.Trail
 	resent   bool              // see Forward.Resent
 }

@@ -15,7 +15,7 @@ import (
 // A promotion cuts messages off, which only a saved state of the old site has. A transaction recovers them: it stores them
 // under new ids, for the durables and outlets that still wanted them there. The store remembers their old ids, so it
 // recovers none twice. They keep their origins, so a link neither brings nor delivers them a second time.
-// remains.go reads the saved state.
+// recover_remains.go reads the saved state.
 
 // LostMessage describes a message that a fork has cut off, or the deletion of a key.
 type LostMessage struct {

@@ -7,7 +7,7 @@ import (
 )
 
 // Abandon makes sure that the realm no longer has this count of changes. So it refuses each [Apply] for which stores
-// were closed at that count, and these stores may open; see store/closure.go. Repeating it is harmless.
+// were closed at that count, and these stores may open; see store/deploy_close.go. Repeating it is harmless.
 type Abandon struct{ Changes uint64 }
 
 // Encode returns the command for the log.

@@ -2,7 +2,7 @@ package service
 
 import "github.com/perdure/perdure/store"
 
-// The record of a durable says whether its leader delivers: see store/idle.go. The dispatcher announces that with its first
+// The record of a durable says whether its leader delivers: see store/delivery_idle.go. The dispatcher announces that with its first
 // watermark, when a message is due. This file withdraws the announcement after the last subscriber, and makes it early in two cases:
 //
 //   - After an Idle. The dispatcher may have returned messages, and needs no watermark for these.

@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// Only the leader knows which messages subscribers hold, so it chooses what an overfull durable discards: see store/trim.go.
+// Only the leader knows which messages subscribers hold, so it chooses what an overfull durable discards: see store/limits_discard.go.
 // It chooses after it has served the subscribers, and withdraws the chosen messages at once. So no subscriber holds one when the Trim is applied.
 
 // noteOverfull makes the leader look at the limits of durables, also of those without a subscriber.

@@ -1521,9 +1521,9 @@ type StoreRules struct {
 	Durables        []*Rules               `protobuf:"bytes,3,rep,name=durables,proto3" json:"durables,omitempty"`                                       // with durable, ascending
 	Templates       []*Rules               `protobuf:"bytes,4,rep,name=templates,proto3" json:"templates,omitempty"`                                     // with template
 	Links           []*Link                `protobuf:"bytes,5,rep,name=links,proto3" json:"links,omitempty"`                                             // that leave the store; they count from level 1 on
-	RefuseUnwanted  bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // has an effect from level 2 on; see store/unwanted.go
-	IndependentMaps bool                   `protobuf:"varint,7,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4; see store/independent.go
-	DeadLetter      uint64                 `protobuf:"varint,8,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`                // needs level 5: the store that keeps failed messages if a durable names none; see store/letters.go
+	RefuseUnwanted  bool                   `protobuf:"varint,6,opt,name=refuse_unwanted,json=refuseUnwanted,proto3" json:"refuse_unwanted,omitempty"`    // has an effect from level 2 on; see store/publish_unwanted.go
+	IndependentMaps bool                   `protobuf:"varint,7,opt,name=independent_maps,json=independentMaps,proto3" json:"independent_maps,omitempty"` // needs level 4; see store/keys_independent.go
+	DeadLetter      uint64                 `protobuf:"varint,8,opt,name=dead_letter,json=deadLetter,proto3" json:"dead_letter,omitempty"`                // needs level 5: the store that keeps failed messages if a durable names none; see store/deadletter_store.go
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1634,9 +1634,9 @@ type Rules struct {
 	GroupLease    int64                  `protobuf:"varint,15,opt,name=group_lease,json=groupLease,proto3" json:"group_lease,omitempty"` // for so long after its last subscriber has gone; 0: for ever
 	// The rules from here on need level 2.
 	Priority            string   `protobuf:"bytes,16,opt,name=priority,proto3" json:"priority,omitempty"`                                                     // the field that has the level of a message
-	Priorities          uint32   `protobuf:"varint,17,opt,name=priorities,proto3" json:"priorities,omitempty"`                                                // how many levels there are; see store/ranks.go
+	Priorities          uint32   `protobuf:"varint,17,opt,name=priorities,proto3" json:"priorities,omitempty"`                                                // how many levels there are; see store/durable_priorities.go
 	DiscardRefuse       bool     `protobuf:"varint,18,opt,name=discard_refuse,json=discardRefuse,proto3" json:"discard_refuse,omitempty"`                     // the store refuses a publish that would pass a limit of the durable
-	DeadLetterExpired   bool     `protobuf:"varint,19,opt,name=dead_letter_expired,json=deadLetterExpired,proto3" json:"dead_letter_expired,omitempty"`       // expired messages move to dead_letter; see store/condemn.go
+	DeadLetterExpired   bool     `protobuf:"varint,19,opt,name=dead_letter_expired,json=deadLetterExpired,proto3" json:"dead_letter_expired,omitempty"`       // expired messages move to dead_letter; see store/deadletter_condemn.go
 	DeadLetterDiscarded bool     `protobuf:"varint,20,opt,name=dead_letter_discarded,json=deadLetterDiscarded,proto3" json:"dead_letter_discarded,omitempty"` // those beyond a limit do
 	SpareHeld           bool     `protobuf:"varint,21,opt,name=spare_held,json=spareHeld,proto3" json:"spare_held,omitempty"`                                 // times to live, limits and purges delete no message that a subscriber holds
 	DeadLetterStores    []uint64 `protobuf:"varint,22,rep,packed,name=dead_letter_stores,json=deadLetterStores,proto3" json:"dead_letter_stores,omitempty"`   // of a template: those that OwnRules may name, ascending
@@ -2051,7 +2051,7 @@ func (x *Judged) GetMostPending() uint64 {
 	return 0
 }
 
-// CloseStores makes stores refuse messages while a definition is examined; see store/closure.go. It needs level 5.
+// CloseStores makes stores refuse messages while a definition is examined; see store/deploy_close.go. It needs level 5.
 type CloseStores struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Revision      uint64                 `protobuf:"varint,1,opt,name=revision,proto3" json:"revision,omitempty"` // the realm accepts that definition only in this state
@@ -2407,10 +2407,10 @@ type Transact struct {
 	Fences        []*Fence               `protobuf:"bytes,11,rep,name=fences,proto3" json:"fences,omitempty"`
 	Key           *PublishKey            `protobuf:"bytes,20,opt,name=key,proto3" json:"key,omitempty"`                                          // needs level 1
 	Resent        *Resent                `protobuf:"bytes,21,opt,name=resent,proto3" json:"resent,omitempty"`                                    // has an effect from level 2 on
-	MustBeWanted  bool                   `protobuf:"varint,30,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // the same; see store/unwanted.go
-	UseReserve    bool                   `protobuf:"varint,31,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"`         // has an effect from level 3 on; see store/reserve.go
-	PassLimits    bool                   `protobuf:"varint,32,opt,name=pass_limits,json=passLimits,proto3" json:"pass_limits,omitempty"`         // the same; see store/virtual.go
-	OnlyAdds      bool                   `protobuf:"varint,40,opt,name=only_adds,json=onlyAdds,proto3" json:"only_adds,omitempty"`               // the same; see store/onlyadds.go
+	MustBeWanted  bool                   `protobuf:"varint,30,opt,name=must_be_wanted,json=mustBeWanted,proto3" json:"must_be_wanted,omitempty"` // the same; see store/publish_unwanted.go
+	UseReserve    bool                   `protobuf:"varint,31,opt,name=use_reserve,json=useReserve,proto3" json:"use_reserve,omitempty"`         // has an effect from level 3 on; see store/limits_workers.go
+	PassLimits    bool                   `protobuf:"varint,32,opt,name=pass_limits,json=passLimits,proto3" json:"pass_limits,omitempty"`         // the same; see store/limits_vhost.go
+	OnlyAdds      bool                   `protobuf:"varint,40,opt,name=only_adds,json=onlyAdds,proto3" json:"only_adds,omitempty"`               // the same; see store/limits_onlyadds.go
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// A server closes stores before it applies a definition that must not delete messages; see store/closure.go.
+// A server closes stores before it applies a definition that must not delete messages; see store/deploy_close.go.
 // The definition opens them. If it never comes, the cluster's leader does, so nothing depends on that server.
 
 const (

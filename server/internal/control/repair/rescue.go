@@ -41,7 +41,7 @@ type rescue struct {
 	Beginning bool `json:"beginning,omitempty"`
 	// Final goes with End. It asks for the saved state with which a replica in memory has ended: see package states, final.go.
 	Final bool `json:"final,omitempty"`
-	// Doubt says that a later leader may have replaced the entries after Held: see doubt.go.
+	// Doubt says that a later leader may have replaced the entries after Held: see unconfirmed.go.
 	Doubt bool   `json:"doubt,omitempty"`
 	Held  uint64 `json:"held,omitempty,string"`
 	// Cut leaves those entries out, as the plan of a promotion says. Under new ids, a recovery would not know their messages.

@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// The two ends of a stream for recovered messages; see store/belated.go.
+// The two ends of a stream for recovered messages; see store/recover_belated.go.
 
 // trailOf extends a trail backwards to the first store of an origin, or returns nil. The origin proves the result, so no view gives a false one.
 func trailOf(v *catalog.View, o store.Origin, trail []string) []string {

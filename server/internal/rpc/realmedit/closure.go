@@ -13,7 +13,7 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// closing asks leaders to close stores, and then to count their messages; see store/closure.go.
+// closing asks leaders to close stores, and then to count their messages; see store/deploy_close.go.
 type closing struct {
 	State  store.RealmState    `json:"state"`
 	Stores map[uint64][]uint64 `json:"stores"` // by cluster

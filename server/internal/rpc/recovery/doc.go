@@ -34,7 +34,7 @@
 // # Invariants
 //
 //  1. No target gets a message twice. The store records each recovery in its log, so an operator can repeat any run (store/recover.go).
-//  2. No recovered message pushes out another one, or replaces a newer value (store/onlyadds.go, store/belated.go).
+//  2. No recovered message pushes out another one, or replaces a newer value (store/limits_onlyadds.go, store/recover_belated.go).
 //  3. A target that has refused once does so for the whole run. So it gets its lost messages in their order.
 //  4. A message keeps its age, unless the operator asks for expired messages.
 //

@@ -14,10 +14,10 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// A recovery only adds, and it does not predict what fits. The log refuses a message for a full target (store/onlyadds.go).
+// A recovery only adds, and it does not predict what fits. The log refuses a message for a full target (store/limits_onlyadds.go).
 //
 // But a link or a dead letter takes a message further, in later entries or in other logs. A full durable that discards would drop
-// the recovered message there (store/belated.go), and no later run could bring it again. So the leader refuses a target itself
+// the recovered message there (store/recover_belated.go), and no later run could bring it again. So the leader refuses a target itself
 // if anything behind it discards at a limit, however much room that has now.
 //
 // Invariant: a target that has refused one message gets no later one in the same run. So the next run brings them in their order.

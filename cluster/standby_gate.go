@@ -26,8 +26,8 @@ import (
 // A promotion stops a majority of the standbys, so the old site never passes the gate again. No
 // clock takes part in that.
 //
-// A leader obeys the newest gate in its log, applied or not. gatechange.go says how gates change, and
-// excuse.go how lost standbys return.
+// A leader obeys the newest gate in its log, applied or not. standby_gate_change.go says how gates change, and
+// standby_gate_admission.go how lost standbys return.
 
 // ErrHeld means that nothing happened: the leader lacks the standbys that its gate needs.
 var ErrHeld = errors.New("cluster: a majority of the standby site does not answer, or does not store")

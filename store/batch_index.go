@@ -23,7 +23,7 @@ type batch struct {
 	count  uint32
 	offset uint32 // of the batch's bytes in the entry's data
 	bytes  uint32 // as it was published
-	body   uint32 // 0, or 1 + the size of the only body; see bodies.go
+	body   uint32 // 0, or 1 + the size of the only body; see limits_bodies.go
 
 	// Of a compacted batch; otherwise 0.
 	kept   uint32 // messages that still have their content

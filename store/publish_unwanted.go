@@ -145,7 +145,7 @@ type unwantedCounts struct {
 	all     uint64
 	sources []unwantedSource // ascending by name; at most MaxInlets
 
-	putsFrom message.ID // see independent_ids.go; it ends the page, unless it is 0
+	putsFrom message.ID // see keys_independent_ids.go; it ends the page, unless it is 0
 }
 
 // unwantedSource counts those that a link has brought from one store.

@@ -8,7 +8,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// Gate says which standbys must have an entry before the group commits it: see gate.go. It is
+// Gate says which standbys must have an entry before the group commits it: see standby_gate.go. It is
 // state of the group's log.
 type Gate struct {
 	// Sets has at most two sets of seats, each ascending. An entry passes when a majority of each

@@ -16,12 +16,12 @@ const (
 	kindLoadPart       = 5  // load u64, number u64, section u8, records u32, content of a block
 	kindPublishControl = 6  // as Publish; the messages may have a TTL, a time of delivery and a key
 	kindTransact       = 7  // see transact.go
-	kindHold           = 8  // durable u64, delay i64, then ranges; see delay.go
+	kindHold           = 8  // durable u64, delay i64, then ranges; see expiry.go
 	kindRaise          = 9  // level u32; see Level
-	kindHolder         = 10 // durable u64, holder u64, holds u8; see holders.go
+	kindHolder         = 10 // durable u64, holder u64, holds u8; see delivery_holders.go
 	kindMark           = 11 // durable u64, id u64
 	kindCompact        = 12 // see AppendCompact
-	kindLease          = 13 // see leases.go
+	kindLease          = 13 // see delivery_leases.go
 	kindForward        = 14 // store u64, source, positions, batch; see Forward
 	kindDelays         = 15 // from i64, length u32, marks, a command with messages; see Delays
 

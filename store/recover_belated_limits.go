@@ -2,7 +2,7 @@ package store
 
 import "github.com/perdure/perdure/message"
 
-// A limit discards the oldest ids, but a belated message is old and has the newest id (see belated.go).
+// A limit discards the oldest ids, but a belated message is old and has the newest id (see recover_belated.go).
 //
 // The newest messages of a durable cause its excess. Invariant: the belated ones among them leave themselves, and only the others
 // push out older ids. For example, a full durable has a, b and c, and gets a belated x and then d. It keeps b, c and d.

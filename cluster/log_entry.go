@@ -14,13 +14,13 @@ import (
 //	offset  size  what
 //	0       4     CRC32C of all bytes behind it
 //	4       1     version, 2
-//	5       1     kind: 1 commands, 2 a gate (see gatelog.go)
+//	5       1     kind: 1 commands, 2 a gate (see standby_gate_entry.go)
 //	6       1     flags: 1 compressed, 2 encrypted (both reserved), 4 trace id
 //	7       1     reserved, 0
 //	8       8     term in which the leader decided it
 //	16      8     stamp: cluster time T, nanoseconds since 1970
 //	24      16    trace id, if flag 4
-//	…             commands: length (4), bytes; a correction of the time has none (see time.go)
+//	…             commands: length (4), bytes; a correction of the time has none (see replica_time.go)
 //
 // A command begins with its kind, which is the machine's business. The checksum is
 // computed once, by the leader that seals the entry, and travels with it. The

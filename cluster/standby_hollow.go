@@ -11,7 +11,7 @@ import (
 
 // Each entry crosses the WAN once. The leader sends it to the first standby that needs it. For the others
 // it makes the append hollow: the append names its entries, and the standby that has them or is about to.
-// The receiver fetches them from the log of that source, and gives Raft the whole append (fetch.go).
+// The receiver fetches them from the log of that source, and gives Raft the whole append (standby_fetch.go).
 //
 //	leader --- MsgApp ------> source
 //	                          ^    |

@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// This file has the two parts of a standby in hollow.go: it fetches entries, and it is a source.
+// This file has the two parts of a standby in standby_hollow.go: it fetches entries, and it is a source.
 
 const (
 	// maxPending and maxPendingBytes bound the appends that wait for a fetch, with the entries that they lack.

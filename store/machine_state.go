@@ -73,7 +73,7 @@ type durableState struct {
 	dynamic  bool
 	template string
 
-	independent bool // see independent.go; no matcher of such a map is in store.matchers
+	independent bool // see keys_independent.go; no matcher of such a map is in store.matchers
 
 	pending   durable.Pending
 	counts    durable.Counts

@@ -10,7 +10,7 @@ import (
 )
 
 // Site describes the read replicas of a group that are together in a distant site. The group
-// keeps log for them (standbylog.go), and sends each entry to only one of them (hollow.go).
+// keeps log for them (standby_log.go), and sends each entry to only one of them (standby_hollow.go).
 // Safety does not depend on it, so the replicas need not agree.
 type Site struct {
 	Seats []uint64

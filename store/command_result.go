@@ -103,7 +103,7 @@ const (
 	// KeyForgotten means that the store may have evicted the automatic key of a transaction. Nothing changed, but
 	// the store may have carried the transaction out before.
 	KeyForgotten
-	// Undeliverable means that a message cannot wait as its publisher asks; see undeliverable.go. A refused Publish closes its
+	// Undeliverable means that a message cannot wait as its publisher asks; see delay_undeliverable.go. A refused Publish closes its
 	// attempt; nothing else changes.
 	Undeliverable
 	// StartGone means that the retention has dropped the start of a replay since the leader checked it. Nothing changed.

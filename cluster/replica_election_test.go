@@ -256,7 +256,7 @@ func TestTheDeadHaveASuccessorAtOnce(t *testing.T) {
 		replicas int
 		write    time.Duration
 		seeds    uint64   // from 0
-		also     []uint64 // each shows what one of the rules in election.go is for
+		also     []uint64 // each shows what one of the rules in replica_election.go is for
 	}{
 		{3, 100 * time.Microsecond, 40, []uint64{57, 979}},
 		{5, 100 * time.Microsecond, 40, []uint64{158, 960}},
