@@ -6,12 +6,12 @@ import (
 	"strings"
 
 	"github.com/perdure/perdure/client/internal/route"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/internal/lean"
-	"github.com/perdure/perdure/internal/rest"
 )
 
 // A subscription rests while it has no message, and the server owes it nothing. It then has no goroutine and no running timer, and
-// shares its heartbeats: see [rest.Pulse]. Any frame but a heartbeat, in either direction, ends the rest.
+// shares its heartbeats: see [idle.Pulse]. Any frame but a heartbeat, in either direction, ends the rest.
 //
 // For example, a program has 1,000 subscriptions, and one gets a message. That one sends its own heartbeats until the server has
 // confirmed the acknowledgement. The other 999 notice nothing.
@@ -29,25 +29,25 @@ func (l *subscribeLink) joinPulse() {
 	if !l.opened.SharesHeartbeats || connection == nil || l.Path.Load().Relayed() && l.Router.MayDial(l.Address) {
 		return
 	}
-	times := rest.Times{Interval: route.Beat(l.opened.HeartbeatMs), Overdue: l.Doubt.Idle, Timeout: l.Silence}
+	times := idle.Times{Interval: route.Beat(l.opened.HeartbeatMs), Overdue: l.Doubt.Idle, Timeout: l.Silence}
 	l.Share.Store(l.Router.Pulses.Join(pulsePath{connection, l.Address, l.Endpoint}, times, l))
 	if l.Share.Load().Worthwhile() {
 		l.LeaveTrail()
 	}
 }
 
-// Carry implements [rest.Stream].
+// Carry implements [idle.Stream].
 func (l *subscribeLink) Carry() { l.wake.Wake() }
 
-// Overdue implements [rest.Stream].
+// Overdue implements [idle.Stream].
 func (l *subscribeLink) Overdue() { l.Doubt.Timer.Reset(0) }
 
-// Lost implements [rest.Stream].
+// Lost implements [idle.Stream].
 func (l *subscribeLink) Lost(why error) {
 	if why == nil {
 		l.TimeOut()
 	} else {
-		rest.Spread(l.Silence, func() { l.Cancel(why) })
+		idle.Spread(l.Silence, func() { l.Cancel(why) })
 	}
 }
 
@@ -95,7 +95,7 @@ func (s *Subscription) wakeSleeper() {
 
 // rampToResume returns the ramp on which the subscription waits before it looks for its next stream. It returns nil if the subscription
 // has work, or if waiting could cost it its turn, its durable, or its retry duration.
-func (s *Subscription) rampToResume() *rest.Ramp {
+func (s *Subscription) rampToResume() *idle.Ramp {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	works := s.mu.busy || !s.drained() || s.mu.steer.askers > 0 || s.mu.err != nil

@@ -11,7 +11,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client/internal/clienterr"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
 const (
@@ -55,7 +55,7 @@ type Pool struct {
 // poolStream is an open stream of a subscription in a pool.
 type poolStream struct {
 	number uint64
-	wake   *rest.Alarm
+	wake   *idle.Alarm
 	behind bool // it may still get deliveries under an earlier limit
 }
 

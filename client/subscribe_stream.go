@@ -15,9 +15,9 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client/internal/clienterr"
 	"github.com/perdure/perdure/client/internal/route"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/internal/lean"
 	"github.com/perdure/perdure/internal/recycle"
-	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/internal/usertext"
 )
 
@@ -31,7 +31,7 @@ type subscribeLink struct {
 	stream  grpc.BidiStreamingClient[perdurepb.SubscribeRequest, perdurepb.SubscribeResponse]
 	opened  *perdurepb.SubscribeOpened
 	history uint64      // of the subscription, when the stream began
-	wake    *rest.Alarm // of the sender
+	wake    *idle.Alarm // of the sender
 	sender  sync.WaitGroup
 	idler   lean.Idler
 	owed    time.Time // since when the server owes the answer to a settlement; zero if it does not
@@ -59,7 +59,7 @@ func (s *Subscription) target() route.Target {
 // server rests, and the next frame starts it again.
 func (s *Subscription) run(stream *route.Resumable[*subscribeLink], unfollow func() bool) {
 	err := stream.Run()
-	for errors.Is(err, rest.ErrResting) {
+	for errors.Is(err, idle.ErrResting) {
 		if stream.Current.idler.Sleep(func() { go s.run(stream, unfollow) }) {
 			return
 		}
@@ -89,11 +89,11 @@ func (s *Subscription) streamEnded(err error) {
 	s.end(err)
 }
 
-// serve sends settlements and reads frames, and returns why the link has ended, or rest.ErrResting.
+// serve sends settlements and reads frames, and returns why the link has ended, or idle.ErrResting.
 func (s *Subscription) serve(l *subscribeLink) error {
 	s.startSender(l)
 	err := s.receive(l)
-	if errors.Is(err, rest.ErrResting) {
+	if errors.Is(err, idle.ErrResting) {
 		return err
 	}
 	l.finish()
@@ -124,7 +124,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 // openLink opens a stream at one server.
 func (s *Subscription) openLink(ctx context.Context, to *route.Link) (*subscribeLink, error) {
 	open := s.open()
-	l := &subscribeLink{Link: to, idle: open.Idle, wake: rest.NewAlarm(), prefetch: newPrefetch()}
+	l := &subscribeLink{Link: to, idle: open.Idle, wake: idle.NewAlarm(), prefetch: newPrefetch()}
 	err := l.Handshake(ctx, func(messages perdurepb.MessagesClient) (err error) {
 		subscribe := messages.Subscribe
 		if open.Turn != nil {
@@ -375,7 +375,7 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	return frames, s.mu.closing || l.moving.Load()
 }
 
-// receive reads frames until the stream ends, and returns why it did. It returns rest.ErrResting after a shared heartbeat.
+// receive reads frames until the stream ends, and returns why it did. It returns idle.ErrResting after a shared heartbeat.
 func (s *Subscription) receive(l *subscribeLink) error {
 	received, share := new(perdurepb.DeliveryFrame), l.Share.Load()
 	into, pooled := any(received), &recycle.Receiver{Frame: received}
@@ -395,7 +395,7 @@ func (s *Subscription) receive(l *subscribeLink) error {
 		share.Heard(frame.Rests)
 		if share.Covered() {
 			l.Pause()
-			return rest.ErrResting
+			return idle.ErrResting
 		}
 		l.Heard()
 		switch {

@@ -19,15 +19,15 @@ import (
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/streaming"
-	"github.com/perdure/perdure/server/internal/control/decay"
 	"github.com/perdure/perdure/server/internal/control/leaders"
 	"github.com/perdure/perdure/server/internal/control/readonly"
 	"github.com/perdure/perdure/server/internal/control/reconcile"
 	"github.com/perdure/perdure/server/internal/control/repair"
+	"github.com/perdure/perdure/server/internal/control/scrub"
 	"github.com/perdure/perdure/server/internal/control/traces"
 	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/internal/control/upkeep"
-	"github.com/perdure/perdure/server/internal/control/virtual"
+	"github.com/perdure/perdure/server/internal/control/vhosts"
 	"github.com/perdure/perdure/server/internal/control/watchdog"
 	"github.com/perdure/perdure/server/internal/rpc/admin"
 	"github.com/perdure/perdure/server/internal/rpc/link"
@@ -63,7 +63,7 @@ type parts struct {
 	watchdog   *watchdog.Watchdog
 	transfer   *transfer.Transfer
 	repair     *repair.Repairer
-	mender     *decay.Mender
+	mender     *scrub.Mender
 	readOnly   *readonly.Switcher
 	reconciler *reconcile.Reconciler
 	relay      *relay.Relay
@@ -84,7 +84,7 @@ type handlers struct {
 	*report.Reporter
 	*readonly.Switcher
 	*repair.Repairer
-	*decay.Mender
+	*scrub.Mender
 	*realmnode.Node
 	*sites.Sites
 	*recovery.Recoverer
@@ -159,7 +159,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	loads := transfer.NewStartLoads(pr, s.peers, saved, c.Load)
 	s.services = hosted.New(hosted.Options{Engines: s.engines, Peers: s.peers, Realm: s.realm})
 	s.finder = route.New(route.Options{Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, StartLoads: loads})
-	vhosts := virtual.New(s.finder, s.guard)
+	vhosts := vhosts.New(s.finder, s.guard)
 	s.guard.Decide = vhosts.Decide
 	s.leaders = leaders.New(leaders.Options{
 		Process: pr, Engines: s.engines, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, StartLoads: loads, Data: c.Data, Elected: elected,
@@ -179,7 +179,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 		Process: pr, Engines: s.engines, Seats: s.seats, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services,
 		Finder: s.finder, States: saved, StartLoads: loads, Transfer: s.transfer, WakeReconciler: wake,
 	})
-	s.mender = decay.New(decay.Options{Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Data: c.Data})
+	s.mender = scrub.New(scrub.Options{Process: pr, Engines: s.engines, Streams: s.streams, Peers: s.peers, Realm: s.realm, Services: s.services, Data: c.Data})
 	s.readOnly = readonly.New(readonly.Options{
 		Process: pr, Peers: s.peers, Realm: s.realm, Services: s.services, Finder: s.finder, WakeReconciler: wake, WakeReadOnly: wakeReadOnly,
 	})

@@ -23,7 +23,7 @@ import (
 	"github.com/perdure/perdure/store/statefile"
 )
 
-// These tests check package server/internal/control/virtual against the entries and names of a real gateway. Package integration/virtual tries every call.
+// These tests check package server/internal/control/vhosts against the entries and names of a real gateway. Package integration/virtual tries every call.
 
 // keeper returns a client with the identity of the gateway. It may do to the virtual host / what everybody could under release 0.4.0.
 func (n *node) keeper() *client.Client {

@@ -16,7 +16,7 @@ import (
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
 	"github.com/perdure/perdure/internal/forgateway"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/realm"
 )
@@ -59,7 +59,7 @@ func (ch *channel) locate(name string, q *topology.Queue) (s *subscription, dura
 }
 
 // subscribe opens a subscription with one reference. pooled makes it count for the limit of the channel. alarm is that of its consumer, or nil.
-func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, pooled bool, alarm *rest.Alarm) (*subscription, error) {
+func (ch *channel) subscribe(name string, q *topology.Queue, prefetch int, pooled bool, alarm *idle.Alarm) (*subscription, error) {
 	s, durable, err := ch.locate(name, q)
 	if err != nil {
 		return nil, err

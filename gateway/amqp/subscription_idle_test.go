@@ -12,7 +12,7 @@ import (
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/amqp/wire"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/internal/testnet"
 )
 
@@ -56,7 +56,7 @@ func TestIdleConsumerKeepsOneGoroutine(t *testing.T) {
 // Messages and cancellations meet consumers in each phase of a rest, at the leader and behind a relay.
 func TestRestingConsumersWake(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
-		const queues = 2 * rest.LeastShares
+		const queues = 2 * idle.LeastShares
 		ch := nodes[0].channel()
 		ch.qos(1, false)
 		var tags [queues]string
@@ -145,7 +145,7 @@ func TestIdleSubscriptionsShareHeartbeats(t *testing.T) {
 // One subscription asks who leads, and all follow before client_timeout.
 func TestIdleSubscriptionsLeaveASilentLeader(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
-		const count = 2 * rest.RampWidth
+		const count = 2 * idle.RampWidth
 		lead(nodes, 1)
 		n, admin := nodes[0], nodes[0].Connect()
 		startIdlers(n, count)
@@ -160,7 +160,7 @@ func TestIdleSubscriptionsLeaveASilentLeader(t *testing.T) {
 
 func TestIdleSubscriptionsSearchAFewAtATime(t *testing.T) {
 	onSeveral(t, 3, func(t *testing.T, nodes []*node) {
-		const count = 4 * rest.RampWidth
+		const count = 4 * idle.RampWidth
 		lead(nodes, 0)
 		n := nodes[0]
 		all := startIdlers(n, count)
@@ -177,7 +177,7 @@ func TestIdleSubscriptionsSearchAFewAtATime(t *testing.T) {
 			most, least, before = max(most, now-before), min(least, now), now
 		}
 		<-moved
-		if least > count/2 || most > rest.RampWidth || before != count {
+		if least > count/2 || most > idle.RampWidth || before != count {
 			t.Errorf("the streams fell to %d, rose by up to %d in half a round trip, and are %d now", least, most, before)
 		}
 	})

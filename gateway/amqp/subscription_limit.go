@@ -8,7 +8,7 @@ import (
 
 	"github.com/perdure/perdure/internal/amqp/topology"
 	"github.com/perdure/perdure/internal/amqp/wire"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/server/meter"
 )
 
@@ -25,7 +25,7 @@ type subscriptionLimit struct {
 	held    atomic.Int64 // deliveries that wait for their settlement; see awaitRoomToHold
 	holders atomic.Int64 // connections that have some of them
 	short   func() (short bool, limit uint64)
-	ramp    rest.Ramp // on which they return after a failure
+	ramp    idle.Ramp // on which they return after a failure
 
 	mu       sync.Mutex
 	durables map[string]int // the subscriptions for each name that stands for a durable

@@ -79,7 +79,7 @@ func routes(t *testing.T, api, server, prefix string) map[string]call {
 func demandDecisions(t *testing.T, calls map[string]call) {
 	for name, c := range calls {
 		if _, decided := decisions[name]; !decided && (c.namesObjects() || !slices.Contains(strings.Fields(elsewhere), name)) {
-			t.Errorf("%s has no decision; say in server/internal/control/virtual what it means in a virtual host, and add it to decisions_test.go", name)
+			t.Errorf("%s has no decision; say in server/internal/control/vhosts what it means in a virtual host, and add it to decisions_test.go", name)
 		}
 	}
 }

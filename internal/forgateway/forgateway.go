@@ -1,14 +1,16 @@
 package forgateway
 
-import "github.com/perdure/perdure/internal/rest"
+import (
+	"github.com/perdure/perdure/internal/idle"
+)
 
 // Settings are the options that only a gateway may choose. The zero value changes nothing.
 type Settings struct {
 	// Ramp replaces the client's ramp for a subscription, so the many clients of a gateway can share one.
-	Ramp *rest.Ramp
-	// Alarm belongs to the only receiver of a subscription. While the subscription rests, that receiver gets [rest.ErrResting] instead
+	Ramp *idle.Ramp
+	// Alarm belongs to the only receiver of a subscription. While the subscription rests, that receiver gets [idle.ErrResting] instead
 	// of waiting. The subscription wakes the alarm when a message has arrived, or when it has ended.
-	Alarm *rest.Alarm
+	Alarm *idle.Alarm
 	// Recycle lets a subscription reuse the memory of its batches. The caller must read no part of a message after Shed, not even an earlier result.
 	Recycle bool
 	// PoliciesRevision makes ChangeDurable fail with ErrConflict, unless the policies of the virtual host still have this revision. 0 sets no condition.

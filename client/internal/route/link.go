@@ -10,7 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client/internal/clienterr"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
 // Link is one stream to a server, with the timer that ends it when the server is
@@ -26,7 +26,7 @@ type Link struct {
 	watchdog *time.Timer
 	frames   atomic.Uint64 // that the server has sent since the stream is open
 	Doubt    doubt
-	Share    atomic.Pointer[rest.Share] // nil if the stream never rests
+	Share    atomic.Pointer[idle.Share] // nil if the stream never rests
 }
 
 func (t Target) NewLink(parent context.Context, address string) *Link {

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client/internal/clienterr"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
 // Router finds the server for a call or stream, and owns the connections. It knows nothing of messages.
@@ -21,8 +21,8 @@ type Router struct {
 	Config  *Config
 	Servers []string // as given to Connect
 	sites   sites
-	Pulses  rest.Pulses // of subscriptions
-	Ramp    rest.Ramp
+	Pulses  idle.Pulses // of subscriptions
+	Ramp    idle.Ramp
 	trail   atomic.Pointer[trail]
 
 	mu struct {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client/internal/clienterr"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
 // Resumable is a stream that outlasts its servers. Publishers, subscriptions, memberships, reply streams,
@@ -28,7 +28,7 @@ type Resumable[L any] struct {
 	// Failed is as in seeking.
 	Failed func(error)
 	// Ramp is set for a subscription, which has no failed. It returns the ramp for the next search, or nil.
-	Ramp func() *rest.Ramp
+	Ramp func() *idle.Ramp
 
 	Current L
 	address string    // of current
@@ -76,12 +76,12 @@ func (s *Resumable[L]) Connect(ctx context.Context) error {
 }
 
 // Run serves one link after the other. It returns why the stream has ended for good.
-// It also passes on rest.ErrResting from serve. The next call then continues with the same link.
+// It also passes on idle.ErrResting from serve. The next call then continues with the same link.
 func (s *Resumable[L]) Run() error {
 	for {
 		err := s.Serve(s.Current)
 		switch {
-		case err == nil, errors.Is(err, rest.ErrResting):
+		case err == nil, errors.Is(err, idle.ErrResting):
 			return err
 		case s.Life.Err() != nil:
 			return EndOf(s.Life, err)
@@ -132,7 +132,7 @@ func (s *Resumable[L]) after(err error) Seeking {
 
 // resume is find for a stream that has lost its link.
 func (s *Resumable[L]) resume(where Seeking) error {
-	var ramp *rest.Ramp
+	var ramp *idle.Ramp
 	if s.Ramp != nil {
 		ramp = s.Ramp()
 	}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/internal/lean"
-	"github.com/perdure/perdure/internal/rest"
 	"github.com/perdure/perdure/server/fault"
 )
 
@@ -77,7 +77,7 @@ func (t *transmitter[T]) start(spawn func(func())) {
 	case o.err == nil || len(o.items) > 0:
 		spawn(t.run)
 	case t.liveness.resting.shared().Covered() && endsAllStreams(o.err):
-		rest.Spread(t.liveness.Timeout, func() { t.ended <- o.err }) // it never changes again
+		idle.Spread(t.liveness.Timeout, func() { t.ended <- o.err }) // it never changes again
 	default:
 		t.ended <- o.err
 	}

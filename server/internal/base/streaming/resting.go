@@ -8,18 +8,18 @@ import (
 	"google.golang.org/grpc/peer"
 
 	"github.com/perdure/perdure/internal/heap"
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
-// resting lets a stream share its heartbeats, as [rest.Pulse] describes. The client begins with that, and names the pulse.
+// resting lets a stream share its heartbeats, as [idle.Pulse] describes. The client begins with that, and names the pulse.
 // The server rests only while the client does.
 type resting struct {
 	liveness *Liveness
-	pulses   *rest.Pulses
-	sender   *rest.Alarm
+	pulses   *idle.Pulses
+	sender   *idle.Alarm
 	send     func() (sent bool, err error)
 
-	share  atomic.Pointer[rest.Share] // nil before the client's first shared heartbeat
+	share  atomic.Pointer[idle.Share] // nil before the client's first shared heartbeat
 	join   sync.Once
 	joined atomic.Bool // and the sender has not seen that yet
 	lost   atomic.Bool // the pulse has timed out
@@ -35,7 +35,7 @@ type pulsePath struct {
 }
 
 // AllowRest lets a stream rest. Call it before the receiver and Converse begin. send sends a shared heartbeat, unless the client has something to read.
-func AllowRest[T any](pulses *rest.Pulses, o *Outbox[T], p *Liveness, send func() (sent bool, err error)) {
+func AllowRest[T any](pulses *idle.Pulses, o *Outbox[T], p *Liveness, send func() (sent bool, err error)) {
 	p.resting = &resting{liveness: p, pulses: pulses, sender: o.wake, send: send}
 	p.startTimer()
 }
@@ -47,7 +47,7 @@ func (p *Liveness) Heard(ctx context.Context, pulse uint64) {
 	if pulse != 0 {
 		r.join.Do(func() {
 			from, _ := peer.FromContext(ctx)
-			r.share.Store(r.pulses.Join(pulsePath{from, pulse}, rest.Times{Interval: p.Heartbeat, Timeout: p.Timeout}, r))
+			r.share.Store(r.pulses.Join(pulsePath{from, pulse}, idle.Times{Interval: p.Heartbeat, Timeout: p.Timeout}, r))
 			first = true
 		})
 	}
@@ -68,7 +68,7 @@ func (p *Liveness) Heard(ctx context.Context, pulse uint64) {
 }
 
 // shared returns the stream's part in a pulse, or nil.
-func (r *resting) shared() *rest.Share {
+func (r *resting) shared() *idle.Share {
 	if r == nil {
 		return nil
 	}
@@ -86,13 +86,13 @@ func (r *resting) leave() {
 	}
 }
 
-// Carry implements [rest.Stream].
+// Carry implements [idle.Stream].
 func (r *resting) Carry() { r.sender.Wake() }
 
-// Overdue implements [rest.Stream]. A server has no other peer to look for.
+// Overdue implements [idle.Stream]. A server has no other peer to look for.
 func (r *resting) Overdue() {}
 
-// Lost implements [rest.Stream].
+// Lost implements [idle.Stream].
 func (r *resting) Lost(error) {
 	r.lost.Store(true)
 	r.liveness.timer.Reset(0)

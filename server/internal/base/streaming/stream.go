@@ -7,7 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 )
 
 // Outbox is the queue of one stream's outgoing items. The stream's window bounds the
@@ -17,11 +17,11 @@ type Outbox[T any] struct {
 	mu    sync.Mutex
 	items []T
 	err   error // why the stream ends, once
-	wake  *rest.Alarm
+	wake  *idle.Alarm
 }
 
 // NewOutbox returns an empty outbox.
-func NewOutbox[T any]() *Outbox[T] { return &Outbox[T]{wake: rest.NewAlarm()} }
+func NewOutbox[T any]() *Outbox[T] { return &Outbox[T]{wake: idle.NewAlarm()} }
 
 // Put adds an item.
 func (o *Outbox[T]) Put(item T) {

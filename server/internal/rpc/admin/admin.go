@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/server/internal/control/leaders"
 	"github.com/perdure/perdure/server/internal/control/repair"
 	"github.com/perdure/perdure/server/internal/control/transfer"
-	"github.com/perdure/perdure/server/internal/control/virtual"
+	"github.com/perdure/perdure/server/internal/control/vhosts"
 	"github.com/perdure/perdure/server/internal/rpc/relay"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
@@ -28,7 +28,7 @@ type Options struct {
 	Transfer *transfer.Transfer
 	Repair   *repair.Repairer
 	Relay    *relay.Relay
-	Virtual  *virtual.Hosts
+	Virtual  *vhosts.Hosts
 }
 
 // Admin has the handlers. Its methods may be called concurrently.

@@ -3,13 +3,13 @@ package messaging
 import (
 	"sync/atomic"
 
-	"github.com/perdure/perdure/internal/rest"
+	"github.com/perdure/perdure/internal/idle"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/streaming"
 	"github.com/perdure/perdure/server/internal/control/traces"
-	"github.com/perdure/perdure/server/internal/control/virtual"
+	"github.com/perdure/perdure/server/internal/control/vhosts"
 	"github.com/perdure/perdure/server/internal/rpc/relay"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
@@ -27,7 +27,7 @@ type Options struct {
 	Finder   *route.Finder
 	Tracing  *traces.Tracing // nil while tracing is off
 	Relay    *relay.Relay
-	Virtual  *virtual.Hosts
+	Virtual  *vhosts.Hosts
 }
 
 // Messaging has the handlers, and what their streams share.
@@ -37,7 +37,7 @@ type Messaging struct {
 	Dropped  atomic.Uint64 // noconfirm publishes that were not stored
 
 	values    valueCache  // of keys
-	pulses    rest.Pulses // of subscribers
+	pulses    idle.Pulses // of subscribers
 	cuts      cutCache
 	lineups   lineups
 	inboxes   inboxes

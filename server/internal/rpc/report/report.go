@@ -14,8 +14,8 @@ import (
 	"github.com/perdure/perdure/server/internal/base/peers"
 	"github.com/perdure/perdure/server/internal/base/process"
 	"github.com/perdure/perdure/server/internal/base/streaming"
-	"github.com/perdure/perdure/server/internal/control/decay"
 	"github.com/perdure/perdure/server/internal/control/repair"
+	"github.com/perdure/perdure/server/internal/control/scrub"
 	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/internal/rpc/link"
 	"github.com/perdure/perdure/server/internal/rpc/messaging"
@@ -43,7 +43,7 @@ type Options struct {
 	StartLoads *states.StartLoads
 	Transfer   *transfer.Transfer
 	Repair     *repair.Repairer
-	Mender     *decay.Mender
+	Mender     *scrub.Mender
 	Messaging  *messaging.Messaging
 	Links      *link.Links
 	Data       string // the data directory

@@ -1,4 +1,4 @@
-package virtual
+package vhosts
 
 import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"

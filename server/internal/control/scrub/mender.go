@@ -1,4 +1,4 @@
-package decay
+package scrub
 
 import (
 	"cmp"

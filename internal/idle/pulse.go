@@ -1,4 +1,4 @@
-package rest
+package idle
 
 import (
 	"math/rand/v2"

@@ -1,4 +1,4 @@
-// Package virtual decides what a call means in a virtual host of AMQP, and finds the damage that calls of release 0.4.0 have left there.
+// Package vhosts decides what a call means in a virtual host of AMQP, and finds the damage that calls of release 0.4.0 have left there.
 //
 // A virtual host is made of ordinary stores and durables, so every call can name them. But they only work together. For example, a queue is an entry in
 // the topology and a durable. If a call deletes only the durable, publishers still get confirmations for messages that the queue never has.
@@ -11,4 +11,4 @@
 //
 // The package prevents accidents, and is not a permission. perdure amqp import and delete change the topology from outside, as a gateway does.
 // An administrator's own program can do the same.
-package virtual
+package vhosts
