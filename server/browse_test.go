@@ -106,7 +106,7 @@ func testBrowse(t *testing.T) {
 	}
 	var second int64
 	if err := n.services.All()[0].Group.Do(n.ctx(), func(cluster.Now) {
-		b, _ := n.services.All()[0].Machine.Batch(n.realm.View().Clusters[0].Stores[0].ID, 4)
+		b, _ := n.services.All()[0].Core.Batch(n.realm.View().Clusters[0].Stores[0].ID, 4)
 		second = b.Stamp
 	}); err != nil {
 		t.Fatal(err)

@@ -97,7 +97,7 @@ func (d *decaying) restart(servers ...int) {
 	}
 }
 
-func (d *decaying) service(i int) *hosted.Service { return d.nodes[i].services.All()[0] }
+func (d *decaying) service(i int) *hosted.Member { return d.nodes[i].services.All()[0] }
 
 func (d *decaying) verify() *admin.Verification {
 	return must(admin.New(d.client).VerifyCluster(d.t.Context(), "main", nil))

@@ -30,7 +30,7 @@ func anyClosed(nodes []*node) (closed bool) {
 	for _, n := range nodes {
 		for _, h := range n.services.All() {
 			if h.Leads() {
-				_ = h.Group.Do(n.ctx(), func(cluster.Now) { _, closed = h.Machine.Closed() })
+				_ = h.Group.Do(n.ctx(), func(cluster.Now) { _, closed = h.Core.Closed() })
 			}
 			if closed {
 				return true

@@ -38,7 +38,7 @@ func TestPanicsAreAnswered(t *testing.T) { testnet.Bubble(t, testPanicsAreAnswer
 
 func testPanicsAreAnswered(t *testing.T) {
 	n := start(t, testRealm)
-	c := perdurepb.NewMessagesClient(n.guarded(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: careless{s: n.Server}}))
+	c := perdurepb.NewMessagesClient(n.guarded(guard.GRPCService{Desc: &perdurepb.Messages_ServiceDesc, Server: careless{s: n.Server}}))
 	_, err := c.Resolve(t.Context(), &perdurepb.ResolveRequest{})
 	wantReason(t, err, perdurepb.Reason_REASON_INTERNAL)
 	p, err := c.Publish(t.Context())

@@ -203,9 +203,9 @@ func testLink(t *testing.T) {
 	h, shop := l.services.LeaderHere(l.realm.View().Cluster("main").ID), l.realm.View().Endpoints["shop"].StoreID
 	var id, lineage uint64
 	l.check(h.Group.Do(l.ctx(), func(cluster.Now) {
-		outlet, _ := h.Machine.Outlet(shop, "hq")
+		outlet, _ := h.Core.Outlet(shop, "hq")
 		id = outlet.ID()
-		lineage = h.Machine.DurableLineage(l.finder.TargetOf(h.Known, h).Place(), shop, id)
+		lineage = h.Core.DurableLineage(l.finder.TargetOf(h.Known, h).Place(), shop, id)
 	}))
 	ctx, admin, name := l.ctx(), admin.New(l.client), statefile.OutletPrefix+"hq"
 	for what, err := range map[string]error{

@@ -254,7 +254,7 @@ func (n *node) begin(open *perdurepb.LoadOpen, file []byte, part int) (l *loadSt
 func (n *node) parts() (next uint64) {
 	n.t.Helper()
 	for _, h := range n.services.All() {
-		if err := h.Group.Do(n.ctx(), func(cluster.Now) { _, next = h.Machine.Load() }); err != nil {
+		if err := h.Group.Do(n.ctx(), func(cluster.Now) { _, next = h.Core.Load() }); err != nil {
 			n.t.Fatal(err)
 		}
 	}

@@ -62,7 +62,7 @@ func testLoadReplacesNothingConfirmed(t *testing.T) {
 	other := start(t, testRealm)
 	target, looked, published, ended := other.leads(), make(chan struct{}), make(chan struct{}), make(chan error, 1)
 	do := target.Do
-	target.Do = func(ctx context.Context, f func(*service.Service)) error {
+	target.Do = func(ctx context.Context, f func(*service.Core)) error {
 		err := do(ctx, f)
 		close(looked)
 		<-published
@@ -114,7 +114,7 @@ func testLoadWithReplaceGoesOn(t *testing.T) {
 func (n *node) last(name string) (id message.ID) {
 	n.t.Helper()
 	if err := n.services.All()[0].Group.Do(n.ctx(), func(cluster.Now) {
-		st, _ := n.services.All()[0].Machine.StoreByName(name)
+		st, _ := n.services.All()[0].Core.StoreByName(name)
 		id = st.LastID()
 	}); err != nil {
 		n.t.Fatal(err)

@@ -23,7 +23,7 @@ func (n *node) nothingLoaded() {
 	n.t.Helper()
 	h := n.services.All()[0]
 	if err := h.Group.Do(n.ctx(), func(cluster.Now) {
-		if load, _ := h.Machine.Load(); load != 0 {
+		if load, _ := h.Core.Load(); load != 0 {
 			n.t.Errorf("load %016x is under way", load)
 		}
 	}); err != nil {

@@ -579,7 +579,7 @@ func TestCompactionPassesLostMessages(t *testing.T) {
 		time.Sleep(time.Minute)
 		var pinned uint64
 		h := r.nodes[0].services.All()[0]
-		if r.check(h.Group.Do(r.ctx, func(cluster.Now) { pinned, _ = h.Machine.Pinned() })); pinned > 1<<20 {
+		if r.check(h.Group.Do(r.ctx, func(cluster.Now) { pinned, _ = h.Core.Pinned() })); pinned > 1<<20 {
 			t.Errorf("%d bytes are still pinned", pinned)
 		}
 		if log := r.nodes[0].log.String(); strings.Count(log, "cannot be read for compaction") != 1 || !strings.Contains(log, purgeCommand("mover", "31")) {

@@ -10,7 +10,7 @@ import (
 
 // Before the reconciler has looked, a server that hosts services is not ready.
 func TestServicesThatAreAboutToStart(t *testing.T) {
-	for want, h := range map[string]*hosted.Service{
+	for want, h := range map[string]*hosted.Member{
 		"about to start": nil,
 		"waits":          {Waiting: "waits"},
 		"broken":         {Err: errors.New("broken"), Progress: new(hosted.Progress)},

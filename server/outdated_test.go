@@ -299,12 +299,12 @@ func testBothPartsAreFormedAgainAfterAMove(t *testing.T) {
 	if err := os.Rename(file, hidden); err != nil { // so the new part cannot load it yet
 		t.Fatal(err)
 	}
-	formAgain := func(name, hash string) *hosted.Service {
+	formAgain := func(name, hash string) *hosted.Member {
 		c := n.realm.View().Cluster(name)
 		if r, err := n.realm.Submit(n.ctx(), catalog.FormAgain{Cluster: c.ID, Epoch: 1, StateHash: hash, Replicas: c.Replicas()}.Encode(), true); err != nil || r.Code != catalog.OK {
 			t.Fatal(r, err)
 		}
-		var all []*hosted.Service
+		var all []*hosted.Member
 		n.until(name+" has its stores again", func() bool {
 			all = n.services.Of(c.ID)
 			return len(all) == 1 && all[0].Epoch == 1 && all[0].Revision.Load() > 0

@@ -18,7 +18,7 @@ func heldBy(n *node) (messages uint64) {
 	for _, h := range n.services.All() {
 		if h.Running() {
 			_ = h.Group.Do(n.ctx(), func(cluster.Now) { // fails if the service ends just now
-				for _, st := range h.Machine.Stats() {
+				for _, st := range h.Core.Stats() {
 					messages += st.Messages
 				}
 			})

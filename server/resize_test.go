@@ -69,7 +69,7 @@ func testTidyWithAnOldView(t *testing.T) {
 }
 
 // firstPass does the repairs of the first pass after a start, beside those of the server.
-func (n *node) firstPass(list ...*hosted.Service) *repair.Repairer {
+func (n *node) firstPass(list ...*hosted.Member) *repair.Repairer {
 	rp := &repair.Repairer{Options: n.repair.Options}
 	rp.Pass(n.ctx(), n.realm.View(), list)
 	return rp

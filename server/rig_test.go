@@ -257,7 +257,7 @@ const (
 func (n *node) inFlight(ctx context.Context) context.Context {
 	n.t.Helper()
 	held := heldCalls{began: make(chan context.Context, 1)}
-	conn := n.guarded(guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: held})
+	conn := n.guarded(guard.GRPCService{Desc: &perdurepb.Admin_ServiceDesc, Server: held})
 	ended := make(chan error, 1)
 	go func() {
 		_, err := perdurepb.NewAdminClient(conn).ApplyRealm(ctx, &perdurepb.ApplyRealmRequest{})
@@ -284,8 +284,8 @@ func (h heldCalls) ApplyRealm(ctx context.Context, _ *perdurepb.ApplyRealmReques
 }
 
 // guarded serves a service of the test behind the guard of the server, and returns a connection to it.
-func (n *node) guarded(service guard.Service) *grpc.ClientConn {
-	g, other := n.guard.ClientServers(nil, n.config.leanShare(), nil, []guard.Service{service})
+func (n *node) guarded(service guard.GRPCService) *grpc.ClientConn {
+	g, other := n.guard.ClientServers(nil, n.config.leanShare(), nil, []guard.GRPCService{service})
 	l := must(networkOf(n.t).Host(n.config.Name).Listen("127.0.0.1:0"))
 	var serving sync.WaitGroup
 	serving.Go(func() { _ = g.Serve(l) }) // until Stop

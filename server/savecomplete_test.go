@@ -67,7 +67,7 @@ func TestSaveWithoutData(t *testing.T) {
 func testSaveWithoutData(t *testing.T) {
 	n := start(t, testRealm)
 	target := n.leads()
-	target.Do = func(_ context.Context, f func(*service.Service)) error {
+	target.Do = func(_ context.Context, f func(*service.Core)) error {
 		f(service.New())
 		return nil
 	}

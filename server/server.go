@@ -227,8 +227,8 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 		return err
 	}
 
-	services := s.relay.Offer(guard.Service{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.Service{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
-	services = append(services, guard.Service{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
+	services := s.relay.Offer(guard.GRPCService{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.GRPCService{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
+	services = append(services, guard.GRPCService{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc, s.lean = s.guard.ClientServers(s.clientTLS().Clients(s.guard.Secured), s.config.leanShare(), s.relay.Carry, services)
 	s.ops = s.newWeb(mostOperators)
 	s.meter.SetPlaces(meter.Administers, int64(min(meter.MostAdministering, max(1, mostOperators/2)))) // probes need connections too

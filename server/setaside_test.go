@@ -52,9 +52,9 @@ func (n *node) follows(core *node) {
 		}
 		all := n.services.All()
 		left, nowhere, err := n.engines.Find(func(id uint64) bool {
-			return id>>16 != catalog.RealmGroup && id != catalog.RealmGroup && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Copy == id })
+			return id>>16 != catalog.RealmGroup && id != catalog.RealmGroup && !slices.ContainsFunc(all, func(h *hosted.Member) bool { return h.Copy == id })
 		})
-		return err == nil && len(left)+len(nowhere) == 0 && len(all) == services && !slices.ContainsFunc(all, func(h *hosted.Service) bool { return h.Revision.Load() != v.Revision })
+		return err == nil && len(left)+len(nowhere) == 0 && len(all) == services && !slices.ContainsFunc(all, func(h *hosted.Member) bool { return h.Revision.Load() != v.Revision })
 	})
 }
 

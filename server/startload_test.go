@@ -102,7 +102,7 @@ func served(t *testing.T, nodes []*node) (n *node) {
 }
 
 func suspendedHere(n *node) bool {
-	return slices.ContainsFunc(n.services.All(), func(h *hosted.Service) bool { return h.Suspended.Load() })
+	return slices.ContainsFunc(n.services.All(), func(h *hosted.Member) bool { return h.Suspended.Load() })
 }
 
 // logs counts a text in the logs of servers.

@@ -383,8 +383,8 @@ func testStoredBatchIsCorrupt(t *testing.T) {
 	} {
 		s := n.mustSubscriber(&perdurepb.SubscribeOpen{Endpoint: "loose"}) // empty: nothing comes by itself
 		err := h.Group.Do(n.ctx(), func(cluster.Now) {
-			st, _ := h.Machine.StoreByName("flights")
-			b, _ := h.Machine.Batch(st.ID(), 1)
+			st, _ := h.Core.StoreByName("flights")
+			b, _ := h.Core.Batch(st.ID(), 1)
 			d := service.Delivery{Batch: dispatch.Batch(b)}
 			tc.change(&d.Batch)
 			if tc.part {
@@ -405,7 +405,7 @@ func testStoredBatchIsCorrupt(t *testing.T) {
 // deliverTo hands a delivery to a subscription, as dispatch does. It runs on the
 // group's loop.
 func (n *node) deliverTo(id uint64, d service.Delivery) {
-	n.services.All()[0].Machine.Subscription(id).Deliver(d)
+	n.services.All()[0].Core.Subscription(id).Deliver(d)
 }
 
 // A reader that stalls delays no other subscriber, and its credit bounds the data that
@@ -435,8 +435,8 @@ func testStalledReaderHoldsUpNobody(t *testing.T) {
 	n.until("its acknowledgements are applied", func() bool {
 		pending := uint64(1)
 		err := h.Group.Do(n.ctx(), func(cluster.Now) {
-			st, _ := h.Machine.StoreByName("flights")
-			d, _ := h.Machine.DurableByName(st.ID(), "delays")
+			st, _ := h.Core.StoreByName("flights")
+			d, _ := h.Core.DurableByName(st.ID(), "delays")
 			pending = d.Pending().Len()
 		})
 		return err == nil && pending == 0

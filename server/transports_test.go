@@ -57,7 +57,7 @@ func testMarkChoosesTheTransport(t *testing.T) {
 	for share, want := range map[guard.Share][2]string{
 		guard.LeanMarked: {"lean", "grpc-go"}, guard.LeanNone: {"grpc-go", "grpc-go"}, guard.LeanAll: {"lean", "lean"},
 	} {
-		g, other := n.guard.ClientServers(nil, share, nil, []guard.Service{{Desc: &perdurepb.Admin_ServiceDesc, Server: whichTransport{}}})
+		g, other := n.guard.ClientServers(nil, share, nil, []guard.GRPCService{{Desc: &perdurepb.Admin_ServiceDesc, Server: whichTransport{}}})
 		l := must(networkOf(t).Host("s1").Listen("127.0.0.1:0"))
 		var serving sync.WaitGroup
 		serving.Go(func() { _ = g.Serve(l) }) // until Stop

@@ -232,7 +232,7 @@ func testWatchOfAPrefix(t *testing.T) {
 func (m *heldMap) compact() {
 	h := m.services.All()[0]
 	var list []store.Sparse
-	err := h.Group.Do(m.ctx(), func(cluster.Now) { list, _ = h.Machine.Sparse(&store.Sweep{Before: h.Machine.Applied() + 1, Gain: 1}) })
+	err := h.Group.Do(m.ctx(), func(cluster.Now) { list, _ = h.Core.Sparse(&store.Sweep{Before: h.Core.Applied() + 1, Gain: 1}) })
 	commands, unread := stored.Compacts(h.Log, list)
 	if err != nil || unread != nil || len(commands) == 0 {
 		m.t.Fatalf("%d commands: %v, %v", len(commands), err, unread)
@@ -320,9 +320,9 @@ func testWatcherDoesNotPassAnUnreadKey(t *testing.T) {
 	var lost error
 	if err := h.Group.Do(m.ctx(), func(cluster.Now) {
 		first, _ := h.Log.FirstIndex()
-		h.Machine.Durables(0, func(d store.Durable) bool {
+		h.Core.Durables(0, func(d store.Durable) bool {
 			v, ok := d.Value([]byte("000"))
-			if applied := h.Machine.Applied(); ok {
+			if applied := h.Core.Applied(); ok {
 				lost = h.Log.Checkpoint(cluster.Checkpoint{Applied: applied, First: first, Dead: []cluster.Range{{Lo: v.Batch.Index, Hi: v.Batch.Index + 1}}})
 			}
 			return !ok

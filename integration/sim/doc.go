@@ -4,7 +4,7 @@
 // This package is not offered to users, and may change in any version.
 //
 // All decisions are made by real code: [cluster.Replica] with Raft inside,
-// [service.Service] with the state machine, sessions and dispatch, messages and
+// [service.Core] with the state machine, sessions and dispatch, messages and
 // matchers. These parts are simulated: the shell around a replica (shell.go does
 // what cluster.Group does, in the same order), the network between servers, disks
 // (clustertest.MemLog, which knows what would survive which crash), clocks, and
@@ -22,7 +22,7 @@
 // replicas load what the most advanced old one had (inherit.go), and continue with higher
 // ids (fork.go). A new judge is told the entries of that replica (told.go), so it expects
 // exactly that state, and knows nothing of entries that were lost. The real package
-// recovery decides, and no server fails while it does.
+// lostquorum decides, and no server fails while it does.
 //
 // Some clusters have read replicas (reader.go), and readers ask random replicas to confirm
 // that they have everything (read.go).

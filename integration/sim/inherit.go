@@ -55,7 +55,7 @@ func (w *world) inherit(n *node) {
 	if len(l.tail) > 1 {
 		w.seen.hit(UncommittedKept)
 	}
-	w.nameHeirs(l.Service)
+	w.nameHeirs(l.Core)
 	w.rename()
 	w.save(n, l)
 }
@@ -80,7 +80,7 @@ func (l *leads) Lead(uint64, cluster.Now) { l.yes = true }
 // Apply implements cluster.Machine.
 func (l *lone) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error) {
 	first := len(out)
-	out, err := l.Service.Apply(e, out)
+	out, err := l.Core.Apply(e, out)
 	if err != nil {
 		return out, err
 	}
@@ -141,7 +141,7 @@ func (w *world) runAlone(n *node, from uint64) *lone {
 
 // nameHeirs finds the ids that the durables of a service get in the next epoch. Loading
 // creates the dynamic ones in the order of their names.
-func (w *world) nameHeirs(svc *service.Service) {
+func (w *world) nameHeirs(svc *service.Core) {
 	type made struct {
 		durableName
 		id uint64

@@ -41,7 +41,7 @@ func (o *Options) checkMachine(m *store.Machine) error {
 }
 
 // checkDispatchers fails the run if a dispatcher of n has a broken invariant.
-func (n *node) checkDispatchers(svc *service.Service) {
+func (n *node) checkDispatchers(svc *service.Core) {
 	if n.w.opts.Mutant != NoMutant {
 		return
 	}

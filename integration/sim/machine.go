@@ -16,7 +16,7 @@ import (
 
 // machine is a service that reports to the judge what it applies.
 type machine struct {
-	*service.Service
+	*service.Core
 	n     *node
 	loads bool // loading when the process starts, and not from a snapshot
 	fresh bool // no command was applied since then
@@ -25,11 +25,11 @@ type machine struct {
 	buf       []byte
 }
 
-func newMachine(n *node, svc *service.Service) *machine { return &machine{Service: svc, n: n} }
+func newMachine(n *node, svc *service.Core) *machine { return &machine{Core: svc, n: n} }
 
 // Loaded implements cluster.Machine.
 func (m *machine) Loaded(applied uint64) error {
-	if err := m.Service.Loaded(applied); err != nil {
+	if err := m.Core.Loaded(applied); err != nil {
 		return err
 	}
 	m.n.w.judge.Began(m.n.replicaID, applied, m.Hash(), !m.loads)
@@ -55,7 +55,7 @@ func (m *machine) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 		Content: m.contentOf(e), Results: m.resultsOf(results), State: m.Hash(),
 	})
 	w.note(m.n.id, "apply", e.Index, e.Term, uint64(len(e.Commands)))
-	m.n.checkDispatchers(m.Service)
+	m.n.checkDispatchers(m.Core)
 	if first {
 		w.judge.Check(w.opts.checkMachine(m.Machine))
 		w.work.learn(m, e, results)
@@ -100,7 +100,7 @@ func (m *machine) resultsOf(results []store.Result) uint64 {
 
 // leading records which node leads.
 type leading struct {
-	*service.Service
+	*service.Core
 	n *node
 }
 
@@ -111,13 +111,13 @@ func (l leading) Lead(term uint64, now cluster.Now) {
 	l.n.w.seen.led(term)
 	l.n.w.leadBegins(term)
 	l.n.leads = term
-	l.Service.Lead(term, now)
+	l.Core.Lead(term, now)
 }
 
 // Commands implements cluster.Leading.
 func (l leading) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]byte {
 	from := len(dst)
-	dst = l.Service.Commands(dst, piggyback, now)
+	dst = l.Core.Commands(dst, piggyback, now)
 	if k, ok := l.n.w.work.(*kinds); ok && slices.ContainsFunc(dst[from:], k.lapses) && l.n.w.fault(l.n.w.setup.lapse) {
 		l.n.dieUnheard()
 	}
@@ -128,7 +128,7 @@ func (l leading) Commands(dst [][]byte, piggyback bool, now cluster.Now) [][]byt
 func (l leading) Unlead() {
 	l.n.w.note(l.n.id, "unlead", l.n.leads, 0, 0)
 	l.n.leads = 0
-	l.Service.Unlead()
+	l.Core.Unlead()
 }
 
 // Kinds of commands: the first byte, as package store writes them. They are stored in

@@ -249,7 +249,7 @@ func (m *machine) apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 	case LocalClock:
 		e.Stamp = max(e.Stamp, m.n.now().Wall)
 	}
-	return m.Service.Apply(e, out)
+	return m.Core.Apply(e, out)
 }
 
 func (m *machine) applyTwice(e cluster.Entry, out []store.Result) ([]store.Result, error) {
@@ -257,7 +257,7 @@ func (m *machine) applyTwice(e cluster.Entry, out []store.Result) ([]store.Resul
 	e.Commands = append(append([][]byte{}, e.Commands...), e.Commands...)
 	e.Offsets = append(append([]uint32{}, e.Offsets...), e.Offsets...)
 	from := len(out)
-	out, err := m.Service.Apply(e, out)
+	out, err := m.Core.Apply(e, out)
 	if err != nil {
 		return out, err
 	}
@@ -274,7 +274,7 @@ func (m *machine) applyMixed(e cluster.Entry, out []store.Result) ([]store.Resul
 		mixed.Commands = append(mixed.Commands, e.Commands[i])
 		mixed.Offsets = append(mixed.Offsets, e.Offsets[i])
 	}
-	results, err := m.Service.Apply(mixed, nil)
+	results, err := m.Core.Apply(mixed, nil)
 	if err != nil {
 		return out, err
 	}

@@ -53,7 +53,7 @@ type node struct {
 // process is the state that a crash destroys.
 type process struct {
 	log     *diskLog
-	svc     *service.Service
+	svc     *service.Core
 	replica *cluster.Replica
 	eff     cluster.Effects
 	in      inbox

@@ -17,7 +17,7 @@ type meter struct {
 	turn chan struct{}
 	last *report // nil before the first one
 	at   time.Time
-	idle map[*service.Service]progress // the services in which the last report found nothing
+	idle map[*service.Core]progress // the services in which the last report found nothing
 }
 
 // progress differs if a service may have something new to report.
@@ -43,7 +43,7 @@ func (h *History) report(ctx context.Context) (*report, error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), measureTime)
 	defer cancel()
 	r := &report{figures: figures{Lag: map[string]uint64{}}}
-	v, seconds, idle := h.Realm.View(), max(now.Sub(m.at), time.Millisecond).Seconds(), map[*service.Service]progress{}
+	v, seconds, idle := h.Realm.View(), max(now.Sub(m.at), time.Millisecond).Seconds(), map[*service.Core]progress{}
 	var asking sync.WaitGroup
 	var adding sync.Mutex
 	for _, svc := range h.Services.All() {
@@ -56,10 +56,10 @@ func (h *History) report(ctx context.Context) (*report, error) {
 			var position cluster.Position
 			err := svc.Group.Do(ctx, func(now cluster.Now) {
 				position = svc.Group.Position()
-				at = progress{applied: position.Applied, tallies: svc.Machine.Tallies()}
-				_, at.leads = svc.Machine.Leads()
-				if was, ok := m.idle[svc.Machine]; !ok || was.differs(at) {
-					found = measure(svc.Machine, now, seconds, at.leads)
+				at = progress{applied: position.Applied, tallies: svc.Core.Tallies()}
+				_, at.leads = svc.Core.Leads()
+				if was, ok := m.idle[svc.Core]; !ok || was.differs(at) {
+					found = measure(svc.Core, now, seconds, at.leads)
 				}
 			})
 			if err != nil {
@@ -68,7 +68,7 @@ func (h *History) report(ctx context.Context) (*report, error) {
 			adding.Lock()
 			defer adding.Unlock()
 			if found.Total == (Values{}) {
-				idle[svc.Machine] = at
+				idle[svc.Core] = at
 			}
 			r.add(&found)
 			if at.leads {
@@ -88,7 +88,7 @@ func (p progress) differs(q progress) bool {
 }
 
 // measure takes the tallies of a service, in a turn of its group. A follower has some if it has led since the last report.
-func measure(svc *service.Service, now cluster.Now, seconds float64, leads bool) (found figures) {
+func measure(svc *service.Core, now cluster.Now, seconds float64, leads bool) (found figures) {
 	var e entry
 	values := func(t store.Tally, f *service.Flow) Values {
 		rate := func(n uint64) float32 { return float32(float64(n) / seconds) }
@@ -126,7 +126,7 @@ func (r *report) add(found *figures) {
 }
 
 // addLeader adds a cluster that this server leads.
-func (r *report) addLeader(v *catalog.View, svc *hosted.Service, position *cluster.Position) {
+func (r *report) addLeader(v *catalog.View, svc *hosted.Member, position *cluster.Position) {
 	c := v.ClusterByID(svc.Cluster)
 	if c == nil {
 		return

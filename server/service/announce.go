@@ -19,7 +19,7 @@ type announcement struct {
 }
 
 // mayIdle reports whether the last subscriber has left a durable whose record does not say so.
-func (s *Service) mayIdle(t *durableDispatch) bool {
+func (s *Core) mayIdle(t *durableDispatch) bool {
 	a := t.announcement
 	if !a.left || a.pending || t.d.InUse() || t.holding.absent != nil || s.Level() < store.LevelIdle || s.Machine.Suspended() {
 		return false
@@ -29,7 +29,7 @@ func (s *Service) mayIdle(t *durableDispatch) bool {
 }
 
 // issueIdle appends an Idle if that is due. The other commands of the durable must precede it.
-func (s *Service) issueIdle(t *durableDispatch, dst [][]byte) [][]byte {
+func (s *Core) issueIdle(t *durableDispatch, dst [][]byte) [][]byte {
 	if !s.mayIdle(t) {
 		return dst
 	}
@@ -39,7 +39,7 @@ func (s *Service) issueIdle(t *durableDispatch, dst [][]byte) [][]byte {
 }
 
 // announce makes the record follow the subscribers of a durable.
-func (s *Service) announce(t *durableDispatch) {
+func (s *Core) announce(t *durableDispatch) {
 	if s.mayIdle(t) {
 		s.want(t, true)
 	}
@@ -52,7 +52,7 @@ func (s *Service) announce(t *durableDispatch) {
 }
 
 // awaitsBurst reports whether a durable that trims has a subscriber, but neither a message nor an announcement.
-func (s *Service) awaitsBurst(t *durableDispatch) bool {
+func (s *Core) awaitsBurst(t *durableDispatch) bool {
 	d, ok := s.Machine.Durable(t.id)
 	return ok && !d.Announced() && len(t.subs) > 0 && d.Pending().Len() == 0 && s.Machine.Trims(d)
 }

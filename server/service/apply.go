@@ -14,7 +14,7 @@ import (
 var ErrDiverged = errors.New("service: the state of this replica differs from the leader's")
 
 // Apply implements [cluster.Machine].
-func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error) {
+func (s *Core) Apply(e cluster.Entry, out []store.Result) ([]store.Result, error) {
 	from := len(out)
 	out, err := s.Machine.Apply(e.Index, e.Term, e.Stamp, e.Commands, e.Offsets, out)
 	if err != nil {
@@ -89,7 +89,7 @@ func (s *Service) Apply(e cluster.Entry, out []store.Result) ([]store.Result, er
 // applied tells the dispatchers that an entry with the service's own commands was
 // applied. It gets the results of all commands in the entry. The commands were issued
 // with that entry, so they are applied in order.
-func (s *Service) applied(results []store.Result) {
+func (s *Core) applied(results []store.Result) {
 	upkeep := 0
 	for i := range s.entries.Pop() {
 		is := s.issued.Pop()
@@ -128,7 +128,7 @@ func (s *Service) applied(results []store.Result) {
 }
 
 // Loaded implements [cluster.Machine].
-func (s *Service) Loaded(applied uint64) error {
+func (s *Core) Loaded(applied uint64) error {
 	err := s.Machine.Loaded(applied)
 	s.reportAccess()
 	s.watchers.wakeAll()
@@ -137,7 +137,7 @@ func (s *Service) Loaded(applied uint64) error {
 
 // reportAccess calls OnSuspend if the cluster was suspended or resumed, and OnReadOnly if other
 // stores are read-only.
-func (s *Service) reportAccess() {
+func (s *Core) reportAccess() {
 	if entry := s.Machine.Switched(); entry != s.reportedReadOnly {
 		s.reportedReadOnly = entry
 		s.OnReadOnly(entry, s.Machine.ReadOnly())

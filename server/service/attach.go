@@ -15,7 +15,7 @@ var ErrForceClosed = errors.New("service: a newer subscriber has the durable")
 // Attach adds a subscriber with its first credit. On a standard durable it replaces the
 // present subscriber, which is told. The caller must have had the attachment applied
 // before.
-func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
+func (s *Core) Attach(sub *Subscription, credit dispatch.Credit) error {
 	if !s.led || len(sub.Held) > 0 && s.outdated[sub.Durable] > 0 { // only the complete record tells which deliveries have ended
 		return cluster.ErrNotLeader
 	}
@@ -68,13 +68,13 @@ func (s *Service) Attach(sub *Subscription, credit dispatch.Credit) error {
 
 // Subscribed reports whether process has a subscriber of a durable. Process 0 means
 // that the process is unknown; for it the answer is always false.
-func (s *Service) Subscribed(durable, process uint64) bool {
+func (s *Core) Subscribed(durable, process uint64) bool {
 	t := s.durables[durable]
 	return t != nil && process != 0 && slices.ContainsFunc(t.subs, func(id uint64) bool { return s.subs[id].Process == process })
 }
 
 // end removes a subscriber and tells it why.
-func (s *Service) end(id uint64, why perdurepb.Reason) {
+func (s *Core) end(id uint64, why perdurepb.Reason) {
 	sub := s.subs[id]
 	s.Lose(id)
 	sub.Ended(why)
@@ -82,19 +82,19 @@ func (s *Service) end(id uint64, why perdurepb.Reason) {
 
 // Detach removes a subscriber whose connection broke, if it is attached. Its unsettled messages go to
 // other subscribers at once.
-func (s *Service) Detach(id uint64) { s.detach(id, crashed) }
+func (s *Core) Detach(id uint64) { s.detach(id, crashed) }
 
 // Lose is Detach for a subscriber that is silent, or that another one displaces.
-func (s *Service) Lose(id uint64) { s.detach(id, silent) }
+func (s *Core) Lose(id uint64) { s.detach(id, silent) }
 
-func (s *Service) detach(id uint64, how parting) {
+func (s *Core) detach(id uint64, how parting) {
 	if sub := s.subs[id]; sub != nil {
 		s.part(s.unsubscribe(sub), sub, how)
 	}
 }
 
 // unsubscribe forgets the stream of a subscriber. The dispatcher still has the subscriber.
-func (s *Service) unsubscribe(sub *Subscription) *durableDispatch {
+func (s *Core) unsubscribe(sub *Subscription) *durableDispatch {
 	delete(s.subs, sub.ID)
 	t := s.durables[sub.Durable]
 	if at, ok := slices.BinarySearch(t.subs, sub.ID); ok {
@@ -108,7 +108,7 @@ func (s *Service) unsubscribe(sub *Subscription) *durableDispatch {
 }
 
 // release takes a subscriber out of the dispatcher. The deliveries that it still holds have failed.
-func (s *Service) release(t *durableDispatch, sub *Subscription) {
+func (s *Core) release(t *durableDispatch, sub *Subscription) {
 	if t.rules.Backoff {
 		t.hold(0, t.d.Detach(sub.ID, nil))
 	} else {

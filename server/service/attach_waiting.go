@@ -41,7 +41,7 @@ type standbyQueue struct {
 }
 
 // Wait makes a subscriber wait for its turn, and reports whether it must. If not, Turn is not called.
-func (s *Service) Wait(x *Standby) (bool, error) {
+func (s *Core) Wait(x *Standby) (bool, error) {
 	if !s.led {
 		return false, cluster.ErrNotLeader
 	}
@@ -65,7 +65,7 @@ func (s *Service) Wait(x *Standby) (bool, error) {
 }
 
 // Withdraw ends the wait of a subscriber, and its claim if it has one.
-func (s *Service) Withdraw(sub *Subscription) {
+func (s *Core) Withdraw(sub *Subscription) {
 	if t := s.durables[sub.Durable]; t != nil {
 		t.standbys = slices.DeleteFunc(t.standbys, func(x *Standby) bool { return x.Subscription == sub })
 		if d, ok := s.Machine.Durable(t.id); ok && t.standard {
@@ -80,7 +80,7 @@ func (s *Service) Withdraw(sub *Subscription) {
 
 // HasTurn reports whether a standby that got its turn may still attach: it has its claim, and no other
 // subscriber has come since.
-func (s *Service) HasTurn(sub *Subscription) bool {
+func (s *Core) HasTurn(sub *Subscription) bool {
 	for c, other := range s.claims { // the order does not matter
 		if c.durable == sub.Durable && other != sub {
 			return false
@@ -94,7 +94,7 @@ func (s *Service) HasTurn(sub *Subscription) bool {
 // The service issues the command itself, in the turn of the check. So a subscriber that comes later
 // has the newer attachment, and the standby never displaces it. If TakeTurn returns true, done runs
 // once, in a turn of the group.
-func (s *Service) TakeTurn(sub *Subscription, done func(store.Result, error)) bool {
+func (s *Core) TakeTurn(sub *Subscription, done func(store.Result, error)) bool {
 	if !s.HasTurn(sub) {
 		return false
 	}
@@ -113,7 +113,7 @@ func (s *Service) TakeTurn(sub *Subscription, done func(store.Result, error)) bo
 }
 
 // unclaimed reports whether no subscriber has a standard durable, or is about to attach to it.
-func (s *Service) unclaimed(t *durableDispatch) bool {
+func (s *Core) unclaimed(t *durableDispatch) bool {
 	if len(t.subs) > 0 {
 		return false
 	}
@@ -127,7 +127,7 @@ func (s *Service) unclaimed(t *durableDispatch) bool {
 
 // promote gives a standard durable to its next standby, if the durable is free. It also gives the
 // turns that a suspension has deferred.
-func (s *Service) promote(t *durableDispatch, now cluster.Now) {
+func (s *Core) promote(t *durableDispatch, now cluster.Now) {
 	if t.deferred {
 		s.callActive(t)
 	}
@@ -151,13 +151,13 @@ func (s *Service) promote(t *durableDispatch, now cluster.Now) {
 }
 
 // active reports whether a subscriber is in no group, or is the active member of its group.
-func (s *Service) active(sub *Subscription) bool {
+func (s *Core) active(sub *Subscription) bool {
 	return sub.Group == "" || s.Roster(store.RosterName{Name: sub.Group}).Ordinal(sub.Member) == 1
 }
 
 // regroup gives the work of a group to its active member, after the token has changed. All attached
 // subscribers have an outdated token, even if their member is active again. So they connect again.
-func (s *Service) regroup(group string) {
+func (s *Core) regroup(group string) {
 	for _, id := range sorted(s.durables) {
 		t := s.durables[id]
 		for _, sub := range s.Subscribers(id) {
@@ -173,7 +173,7 @@ func (s *Service) regroup(group string) {
 
 // callActive gives their turn to the standbys whose member is the active one of its group. No subscriber
 // can attach during a suspension, so they wait for its end.
-func (s *Service) callActive(t *durableDispatch) {
+func (s *Core) callActive(t *durableDispatch) {
 	if t.deferred = s.Machine.Suspended(); t.deferred {
 		s.markReady(t)
 		return

@@ -30,13 +30,13 @@ type compacting struct {
 }
 
 // wasteful reports whether this service leads, and should compact.
-func (s *Service) wasteful() bool {
+func (s *Core) wasteful() bool {
 	pinned, needed := s.Machine.Pinned()
 	return pinned > needed+pinnedSlack && s.led && !s.Machine.Suspended()
 }
 
 // notePinned asks for compaction if it is due.
-func (s *Service) notePinned() {
+func (s *Core) notePinned() {
 	if c := &s.compacting; !c.asked && s.wasteful() {
 		c.asked = true
 		s.OnPinned()
@@ -46,7 +46,7 @@ func (s *Service) notePinned() {
 // NextSparse returns batches to compact. The caller proposes them, calls Compacted if that succeeds, and
 // asks again. Without batches, wait is the time until the next call, in nanoseconds. If ok is false, there
 // is nothing to do until OnPinned runs. short says that a disk of the cluster is nearly full.
-func (s *Service) NextSparse(short bool, now cluster.Now) (list []store.Sparse, wait int64, ok bool) {
+func (s *Core) NextSparse(short bool, now cluster.Now) (list []store.Sparse, wait int64, ok bool) {
 	c := &s.compacting
 	begun := c.due != 0 && c.sweep.Begun() // such a sweep goes to its end, so that the next one is not due soon
 	if !s.wasteful() && (!begun || !s.led || s.Machine.Suspended()) {
@@ -71,12 +71,12 @@ func (s *Service) NextSparse(short bool, now cluster.Now) (list []store.Sparse, 
 }
 
 // Compacted tells the service that batches from NextSparse have moved.
-func (s *Service) Compacted() { s.compacting.delay = 0 }
+func (s *Core) Compacted() { s.compacting.delay = 0 }
 
 // Relocate is for a delivery whose entry the log has freed. Its messages were settled meanwhile, or
 // compaction has moved them. Relocate returns a delivery of those that are still pending, at their present
 // place, and gives the subscriber the credit for the others. ok is false if no message is left.
-func (s *Service) Relocate(subscription uint64, d Delivery) (_ Delivery, ok bool) {
+func (s *Core) Relocate(subscription uint64, d Delivery) (_ Delivery, ok bool) {
 	sub := s.subs[subscription]
 	if sub == nil {
 		return d, false
@@ -91,7 +91,7 @@ func (s *Service) Relocate(subscription uint64, d Delivery) (_ Delivery, ok bool
 }
 
 // StillPending returns a delivery of those messages of d that a durable still has, at their present place.
-func (s *Service) StillPending(durable uint64, d Delivery) Delivery {
+func (s *Core) StillPending(durable uint64, d Delivery) Delivery {
 	ranges := d.runs()
 	d.Ranges = []Range{}
 	if v, there := s.Machine.Durable(durable); there {

@@ -13,7 +13,7 @@ import (
 // it names those that a purge spares. While a subscriber holds a condemned message, the leader looks again every minPostpone.
 
 // condemned returns how many condemned messages a durable has.
-func (s *Service) condemned(t *durableDispatch) uint64 {
+func (s *Core) condemned(t *durableDispatch) uint64 {
 	if d, ok := s.Machine.Durable(t.id); ok {
 		return d.Condemned().Len()
 	}
@@ -21,7 +21,7 @@ func (s *Service) condemned(t *durableDispatch) uint64 {
 }
 
 // Leaving returns how many condemned or trimmed messages of a durable count neither as held nor as parked.
-func (s *Service) Leaving(d store.Durable) uint64 {
+func (s *Core) Leaving(d store.Durable) uint64 {
 	all := d.Condemned()
 	n := all.Len()
 	t := s.durables[d.ID()]
@@ -37,7 +37,7 @@ func (s *Service) Leaving(d store.Durable) uint64 {
 }
 
 // noteCondemned tells the server that durables have condemned messages.
-func (s *Service) noteCondemned(durables []uint64) {
+func (s *Core) noteCondemned(durables []uint64) {
 	for _, id := range durables {
 		if t, err := s.dispatchOf(id); err == nil {
 			s.listFailing(t)
@@ -48,7 +48,7 @@ func (s *Service) noteCondemned(durables []uint64) {
 
 // uncertain returns the id up to which a subscriber may hold messages that it has not named to this leader yet.
 // It is 0 when the leader knows all holders.
-func (s *Service) uncertain(t *durableDispatch, d store.Durable, now cluster.Now) message.ID {
+func (s *Core) uncertain(t *durableDispatch, d store.Durable, now cluster.Now) message.ID {
 	if t.began == 0 {
 		t.began = max(1, s.clock(now))
 	}
@@ -60,7 +60,7 @@ func (s *Service) uncertain(t *durableDispatch, d store.Durable, now cluster.Now
 }
 
 // unheldCondemned returns the first n condemned messages that nobody holds, from failing.from on.
-func (s *Service) unheldCondemned(t *durableDispatch, d store.Durable, n uint64, now cluster.Now) (list []Failure) {
+func (s *Core) unheldCondemned(t *durableDispatch, d store.Durable, n uint64, now cluster.Now) (list []Failure) {
 	all := d.Condemned()
 	if all.Len() == 0 || d.Replaying() { // the replay may want them again
 		return nil
@@ -88,7 +88,7 @@ func (s *Service) unheldCondemned(t *durableDispatch, d store.Durable, n uint64,
 var ErrHoldersUnknown = errors.New("service: the holders of some messages are not known yet")
 
 // waitingLetters returns the messages that a durable has given up, and that wait for its dead-letter store.
-func (s *Service) waitingLetters(t *durableDispatch, d store.Durable) *durable.Pending {
+func (s *Core) waitingLetters(t *durableDispatch, d store.Durable) *durable.Pending {
 	letters := new(durable.Pending)
 	if s.Machine.LetterStore(d) == 0 {
 		return letters

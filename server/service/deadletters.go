@@ -82,7 +82,7 @@ func (t *durableDispatch) explain(n Nack, failed uint64) {
 
 // scanDurables starts the dispatch of durables that need one even without a subscriber: those with failed
 // messages, holders, leases or an excess.
-func (s *Service) scanDurables() {
+func (s *Core) scanDurables() {
 	if s.scannedRevision == s.Machine.Revision() {
 		return
 	}
@@ -98,7 +98,7 @@ func (s *Service) scanDurables() {
 
 // limitDeliveries tells the dispatcher how many deliveries may fail. If that has changed, parked
 // messages are judged again, unless they were rejected.
-func (s *Service) limitDeliveries(t *durableDispatch) {
+func (s *Core) limitDeliveries(t *durableDispatch) {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok {
 		return
@@ -112,13 +112,13 @@ func (s *Service) limitDeliveries(t *durableDispatch) {
 }
 
 // noteFailures tells the server that the durable has failed messages.
-func (s *Service) noteFailures(t *durableDispatch) {
+func (s *Core) noteFailures(t *durableDispatch) {
 	if t.d.Failures() > 0 {
 		s.listFailing(t)
 	}
 }
 
-func (s *Service) listFailing(t *durableDispatch) {
+func (s *Core) listFailing(t *durableDispatch) {
 	if !t.failing.listed {
 		t.failing.listed = true
 		s.failing = append(s.failing, t)
@@ -128,7 +128,7 @@ func (s *Service) listFailing(t *durableDispatch) {
 }
 
 // hastenFailing ends the pause of a durable whose messages waited only for their holders. It may have others by now.
-func (s *Service) hastenFailing(t *durableDispatch) {
+func (s *Core) hastenFailing(t *durableDispatch) {
 	if f := &t.failing; f.due != 0 && f.why == "" {
 		f.due = 0
 		s.OnFailed()
@@ -137,7 +137,7 @@ func (s *Service) hastenFailing(t *durableDispatch) {
 
 // NextFailures returns at most n failed messages of one durable. If ok is false, there are none
 // now; then wait is after how many nanoseconds to ask again, or 0 if OnFailed will be called.
-func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int64, ok bool) {
+func (s *Core) NextFailures(n uint64, now cluster.Now) (f Failures, wait int64, ok bool) {
 	if !s.led {
 		return f, 0, false
 	}
@@ -170,7 +170,7 @@ func (s *Service) NextFailures(n uint64, now cluster.Now) (f Failures, wait int6
 	return f, wait, false
 }
 
-func (s *Service) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Failures {
+func (s *Core) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Failures {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok {
 		return Failures{}
@@ -209,7 +209,7 @@ func (s *Service) failuresOf(t *durableDispatch, n uint64, now cluster.Now) Fail
 }
 
 // Buried tells the service that failed messages of a durable were moved or deleted.
-func (s *Service) Buried(durable uint64) {
+func (s *Core) Buried(durable uint64) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.pause, t.failing.why = 0, ""
 		t.failing.reasons.Sweep(t.source)
@@ -219,14 +219,14 @@ func (s *Service) Buried(durable uint64) {
 
 // Skip tells the service that a failed message cannot be moved, for a reason that does not
 // concern the others.
-func (s *Service) Skip(durable uint64, id message.ID, why string) {
+func (s *Core) Skip(durable uint64, id message.ID, why string) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.from, t.failing.why = id+1, why
 	}
 }
 
 // Postpone tells the service that no failed message of a durable can be moved now.
-func (s *Service) Postpone(durable uint64, why string, now cluster.Now) {
+func (s *Core) Postpone(durable uint64, why string, now cluster.Now) {
 	if t := s.durables[durable]; t != nil {
 		t.failing.why = why
 		t.failing.postpone(now)
@@ -239,7 +239,7 @@ func (f *failing) postpone(now cluster.Now) {
 }
 
 // Failed returns how many failed messages a durable still has, and why.
-func (s *Service) Failed(durable uint64) (messages uint64, why string) {
+func (s *Core) Failed(durable uint64) (messages uint64, why string) {
 	t := s.durables[durable]
 	if t == nil {
 		return 0, ""
@@ -255,7 +255,7 @@ func (s *Service) Failed(durable uint64) (messages uint64, why string) {
 }
 
 // Rejected returns how many of the failed messages of a durable were rejected. No change of its rules brings these back.
-func (s *Service) Rejected(durable uint64) uint64 {
+func (s *Core) Rejected(durable uint64) uint64 {
 	if t := s.durables[durable]; t != nil && t.d.Failures() > 0 {
 		return t.d.Rejections()
 	}

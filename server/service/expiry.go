@@ -35,7 +35,7 @@ type advancing struct {
 }
 
 // look finds out when something is due.
-func (s *Service) look(now cluster.Now) {
+func (s *Core) look(now cluster.Now) {
 	a := &s.advancing
 	if applied := s.Machine.Applied(); applied != a.entry {
 		a.entry, a.seen = applied, now.Mono
@@ -52,7 +52,7 @@ func (s *Service) look(now cluster.Now) {
 }
 
 // advance appends an Advance if it is due.
-func (s *Service) advance(dst [][]byte, now cluster.Now) [][]byte {
+func (s *Core) advance(dst [][]byte, now cluster.Now) [][]byte {
 	a := &s.advancing
 	if a.sent || len(a.unused) == 0 && (a.due == 0 || now.Mono < a.due) {
 		return dst
@@ -73,13 +73,13 @@ func (s *Service) advance(dst [][]byte, now cluster.Now) [][]byte {
 }
 
 // expires reports whether a durable is deleted when it was unused for some time.
-func (s *Service) expires(durable uint64) bool {
+func (s *Core) expires(durable uint64) bool {
 	d, ok := s.Machine.Durable(durable)
 	return ok && d.Dynamic() && d.Rules().GetDurableTtl() > 0
 }
 
 // tellDispatchers tells the dispatchers what has waited for its time, and what their durables no longer want.
-func (s *Service) tellDispatchers(ripe, lost []store.Lost) {
+func (s *Core) tellDispatchers(ripe, lost []store.Lost) {
 	for _, l := range ripe {
 		if t := s.durables[l.Durable]; t != nil {
 			t.d.Ripe(l.First, l.Last)

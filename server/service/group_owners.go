@@ -19,7 +19,7 @@ type ownership struct {
 }
 
 // loadOwners tells a new dispatcher the owners in the record.
-func (s *Service) loadOwners(t *durableDispatch) {
+func (s *Core) loadOwners(t *durableDispatch) {
 	if t.owners.loaded {
 		return
 	}
@@ -34,7 +34,7 @@ func (s *Service) loadOwners(t *durableDispatch) {
 }
 
 // reviseOwners ends the leases that are over, and replicates which messages have lost their owners.
-func (s *Service) reviseOwners(t *durableDispatch, now cluster.Now) {
+func (s *Core) reviseOwners(t *durableDispatch, now cluster.Now) {
 	s.loadOwners(t)
 	o := &t.owners
 	before := o.began
@@ -61,7 +61,7 @@ func (s *Service) reviseOwners(t *durableDispatch, now cluster.Now) {
 func (t *durableDispatch) assigns(sub *Subscription) bool { return t.owners.on && sub.Group != "" }
 
 // deliverOwned delivers messages to a subscriber of a group when the log has recorded their owner.
-func (s *Service) deliverOwned(t *durableDispatch, sub *Subscription, d Delivery) {
+func (s *Core) deliverOwned(t *durableDispatch, sub *Subscription, d Delivery) {
 	a := assigned{to: sub, delivery: d, ids: d.runs(), applied: new(bool)}
 	s.assigned = append(s.assigned, a)
 	s.assign(t, sub.Group, a.ids, func(store.Result) { *a.applied = true })
@@ -77,7 +77,7 @@ type assigned struct {
 
 // deliverAssigned runs at the end of an entry, because the same entry may depose a subscriber or
 // suspend the cluster.
-func (s *Service) deliverAssigned() {
+func (s *Core) deliverAssigned() {
 	s.assigned = slices.DeleteFunc(s.assigned, func(a assigned) bool {
 		switch {
 		case s.subs[a.to.ID] != a.to:
@@ -93,7 +93,7 @@ func (s *Service) deliverAssigned() {
 }
 
 // retract undoes a delivery that has not left the leader, and returns its credit.
-func (s *Service) retract(a assigned) {
+func (s *Core) retract(a assigned) {
 	t := s.durables[a.to.Durable]
 	credit := dispatch.Credit{Bytes: uint64(a.delivery.Bytes)}
 	for _, r := range a.ids {
@@ -105,7 +105,7 @@ func (s *Service) retract(a assigned) {
 }
 
 // assign replicates the owner of ids. then, if it is not nil, runs when all of that is applied.
-func (s *Service) assign(t *durableDispatch, group string, ids []Range, then func(store.Result)) {
+func (s *Core) assign(t *durableDispatch, group string, ids []Range, then func(store.Result)) {
 	left := len(ids)
 	for some := range slices.Chunk(ids, maxRanges) {
 		is := issued{durable: t}
@@ -119,7 +119,7 @@ func (s *Service) assign(t *durableDispatch, group string, ids []Range, then fun
 // Disown lets every subscriber have the unfinished messages of a group, in all durables, and returns
 // their number. done runs in a turn of the group when that is applied, or with an error if the caller
 // must try again.
-func (s *Service) Disown(group string, done func(error)) (n uint64) {
+func (s *Core) Disown(group string, done func(error)) (n uint64) {
 	if !s.led || len(s.outdated) > 0 {
 		done(cluster.ErrNotLeader)
 		return 0

@@ -11,15 +11,15 @@ import "errors"
 var ErrHalted = errors.New("service: another move or a purge has halted the durable")
 
 // halted reports whether a durable hands out nothing for now.
-func (s *Service) halted(t *durableDispatch) bool {
+func (s *Core) halted(t *durableDispatch) bool {
 	return s.Machine.Paused(t.id) || s.outdated[t.id] > 0 || s.halts[t.id] > 0 || t.announcement.pending
 }
 
 // beginHalt stops the deliveries of a durable.
-func (s *Service) beginHalt(durable uint64) { s.halts[durable]++ }
+func (s *Core) beginHalt(durable uint64) { s.halts[durable]++ }
 
 // endHalt ends one halt that began in this term.
-func (s *Service) endHalt(durable uint64) {
+func (s *Core) endHalt(durable uint64) {
 	s.halts[durable]--
 	if s.halts[durable] == 0 {
 		delete(s.halts, durable)

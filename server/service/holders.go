@@ -65,7 +65,7 @@ func (h *holding) deadline() int64 {
 }
 
 // withhold makes a new dispatch wait for the holders that the record lists.
-func (s *Service) withhold(t *durableDispatch) {
+func (s *Core) withhold(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
 	if len(d.Holders()) == 0 {
 		return
@@ -81,7 +81,7 @@ func (s *Service) withhold(t *durableDispatch) {
 }
 
 // Withheld returns the id up to which a durable keeps messages for absent holders, or 0.
-func (s *Service) Withheld(durable uint64) message.ID {
+func (s *Core) Withheld(durable uint64) message.ID {
 	if t := s.durables[durable]; t != nil {
 		return t.d.Withheld()
 	}
@@ -89,7 +89,7 @@ func (s *Service) Withheld(durable uint64) message.ID {
 }
 
 // arrived ends the wait for an absent holder, and reports whether it was absent.
-func (s *Service) arrived(t *durableDispatch, holder uint64) bool {
+func (s *Core) arrived(t *durableDispatch, holder uint64) bool {
 	h := &t.holding
 	if _, absent := h.absent[holder]; !absent {
 		return false
@@ -103,7 +103,7 @@ func (s *Service) arrived(t *durableDispatch, holder uint64) bool {
 }
 
 // expire ends the waits for subscribers whose time has passed.
-func (s *Service) expire(t *durableDispatch, now cluster.Now) {
+func (s *Core) expire(t *durableDispatch, now cluster.Now) {
 	h := &t.holding
 	for len(h.away) > 0 && h.away[0].until <= s.clock(now) {
 		s.evict(t, 0)
@@ -118,14 +118,14 @@ func (s *Service) expire(t *durableDispatch, now cluster.Now) {
 }
 
 // unlistAbsent gives up all absent holders.
-func (s *Service) unlistAbsent(t *durableDispatch) {
+func (s *Core) unlistAbsent(t *durableDispatch) {
 	for _, holder := range sorted(t.holding.absent) {
 		s.unlist(t, holder)
 	}
 }
 
 // evict gives up a subscriber that is away.
-func (s *Service) evict(t *durableDispatch, at int) {
+func (s *Core) evict(t *durableDispatch, at int) {
 	a := t.holding.away[at]
 	t.holding.away = slices.Delete(t.holding.away, at, at+1)
 	s.part(t, a.Subscription, a.how)
@@ -133,7 +133,7 @@ func (s *Service) evict(t *durableDispatch, at int) {
 
 // part ends the deliveries of a subscriber that has no stream any more. The state of a suspended cluster
 // must stay as it was saved. So then that waits, unless the suspension itself waits for these messages.
-func (s *Service) part(t *durableDispatch, sub *Subscription, how parting) {
+func (s *Core) part(t *durableDispatch, sub *Subscription, how parting) {
 	if x := &s.suspension; sub.Holder != 0 && x.since != 0 && s.Machine.Suspended() && (x.until == 0 || t.d.Unacked(sub.ID) == 0) {
 		t.d.Pause(sub.ID, true)
 		t.holding.away = slices.Insert(t.holding.away, 0, away{sub, x.since - x.before, how})
@@ -150,7 +150,7 @@ func (s *Service) part(t *durableDispatch, sub *Subscription, how parting) {
 }
 
 // Await ends the stream of a subscriber whose client is probably alive. Its messages wait for it.
-func (s *Service) Await(id uint64, now cluster.Now) {
+func (s *Core) Await(id uint64, now cluster.Now) {
 	sub := s.subs[id]
 	if sub == nil || sub.Holder == 0 {
 		s.Detach(id)
@@ -164,7 +164,7 @@ func (s *Service) Await(id uint64, now cluster.Now) {
 
 // Supersede prepares for a new stream of a subscriber: it ends the earlier one, which may not have
 // ended here yet. ended are the holders of subscriptions that the same client has ended.
-func (s *Service) Supersede(sub *Subscription, ended []uint64, now cluster.Now) error {
+func (s *Core) Supersede(sub *Subscription, ended []uint64, now cluster.Now) error {
 	if !s.led {
 		return cluster.ErrNotLeader
 	}
@@ -214,7 +214,7 @@ func (t *durableDispatch) awayAt(holder uint64) int {
 
 // welcome makes room for a subscriber that attaches. If it is away, its messages are free until it
 // claims them in the same turn. On a standard durable, it displaces another one that is away.
-func (s *Service) welcome(t *durableDispatch, sub *Subscription) {
+func (s *Core) welcome(t *durableDispatch, sub *Subscription) {
 	if at := t.awayAt(sub.Holder); at >= 0 {
 		before := t.holding.away[at].Subscription
 		t.holding.away = slices.Delete(t.holding.away, at, at+1)
@@ -230,7 +230,7 @@ func (s *Service) welcome(t *durableDispatch, sub *Subscription) {
 }
 
 // admit gives a subscriber that has attached what it names. It gets further messages when the record lists it.
-func (s *Service) admit(t *durableDispatch, sub *Subscription) {
+func (s *Core) admit(t *durableDispatch, sub *Subscription) {
 	for _, h := range sub.Held {
 		sub.Kept += t.d.Claim(sub.ID, h, s.now)
 	}
@@ -249,7 +249,7 @@ func (t *durableDispatch) mustList(sub *Subscription) bool {
 }
 
 // list replicates that a subscriber may hold messages, if that is needed. It reports whether it did.
-func (s *Service) list(t *durableDispatch, sub *Subscription) bool {
+func (s *Core) list(t *durableDispatch, sub *Subscription) bool {
 	if !t.mustList(sub) {
 		return false
 	}
@@ -263,7 +263,7 @@ func (s *Service) list(t *durableDispatch, sub *Subscription) bool {
 }
 
 // unlist replicates that a holder holds nothing any more.
-func (s *Service) unlist(t *durableDispatch, holder uint64) {
+func (s *Core) unlist(t *durableDispatch, holder uint64) {
 	s.arrived(t, holder)
 	if holder == 0 || t.standard {
 		return
@@ -286,14 +286,14 @@ func (s *Service) unlist(t *durableDispatch, holder uint64) {
 
 // suspect takes the messages of a lost subscriber back without a failure, unless it is known which one has
 // failed. Subscribers without a holder id count all as failed.
-func (s *Service) suspect(t *durableDispatch, sub *Subscription, crashed bool) {
+func (s *Core) suspect(t *durableDispatch, sub *Subscription, crashed bool) {
 	if sub.Holder != 0 && t.d.Unacked(sub.ID) > 0 && !t.d.Guilty(sub.ID, crashed) {
 		s.mark(t, t.d.Suspect(sub.ID))
 	}
 }
 
 // mark replicates that the messages up to an id may have been delivered once more. 0 stands for none.
-func (s *Service) mark(t *durableDispatch, id message.ID) {
+func (s *Core) mark(t *durableDispatch, id message.ID) {
 	if id == 0 {
 		return
 	}

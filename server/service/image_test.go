@@ -23,7 +23,7 @@ import (
 // scribe is a service that records the entries that it applies. Turns of the group use
 // it.
 type scribe struct {
-	*service.Service
+	*service.Core
 	entries []cluster.Entry
 }
 
@@ -34,7 +34,7 @@ func (s *scribe) Apply(e cluster.Entry, out []store.Result) ([]store.Result, err
 		kept.Commands = append(kept.Commands, bytes.Clone(c))
 	}
 	s.entries = append(s.entries, kept)
-	return s.Service.Apply(e, out)
+	return s.Core.Apply(e, out)
 }
 
 // replayed applies entries up to an index to a new machine and saves that.
@@ -82,7 +82,7 @@ func newLone(t *testing.T, mode raftlog.Mode) *lone {
 		t.Fatal(err)
 	}
 	host := cluster.OpenHost(cluster.HostOptions{Server: 1, Incarnation: 1, Logger: slog.New(slog.DiscardHandler)})
-	l := &lone{t: t, rnd: rand.New(rand.NewPCG(uint64(mode), 4)), s: &scribe{Service: service.New()}}
+	l := &lone{t: t, rnd: rand.New(rand.NewPCG(uint64(mode), 4)), s: &scribe{Core: service.New()}}
 	leads := make(chan struct{}, 1)
 	l.s.OnLead = func() { leads <- struct{}{} }
 	cfg := cluster.GroupConfig{

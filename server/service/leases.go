@@ -63,7 +63,7 @@ func (l *leasing) end(runs ...Range) {
 }
 
 // whenRecorded calls f when the changes of a durable that were made so far are applied, unless the dispatch ends first.
-func (s *Service) whenRecorded(t *durableDispatch, f func()) {
+func (s *Core) whenRecorded(t *durableDispatch, f func()) {
 	t.leasing.wanted = true
 	t.waiters = append(t.waiters, waiter{done: func(_, lost bool) {
 		if !lost {
@@ -75,7 +75,7 @@ func (s *Service) whenRecorded(t *durableDispatch, f func()) {
 
 // issueLeases appends the commands for the changes of leases. It returns the last one that is issued for the
 // durable now, which is last if there are no changes.
-func (s *Service) issueLeases(t *durableDispatch, dst [][]byte, last *issued) ([][]byte, *issued) {
+func (s *Core) issueLeases(t *durableDispatch, dst [][]byte, last *issued) ([][]byte, *issued) {
 	l := &t.leasing
 	for rest := l.changes; len(rest) > 0 || l.wanted && last == nil; {
 		n := min(len(rest), maxRanges/2)
@@ -90,7 +90,7 @@ func (s *Service) issueLeases(t *durableDispatch, dst [][]byte, last *issued) ([
 }
 
 // restoreLeases gives a new dispatch the leases of the record, once no command of an earlier dispatch can change them.
-func (s *Service) restoreLeases(t *durableDispatch) {
+func (s *Core) restoreLeases(t *durableDispatch) {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok || t.leasing.restored || s.outdated[t.id] > 0 {
 		return
@@ -114,7 +114,7 @@ func (s *Service) restoreLeases(t *durableDispatch) {
 
 // startLeases tells the dispatcher when the leases end that the log has just recorded. An inherited lease has at least
 // client_timeout left: its taker could not extend it without a leader, and must find this one first.
-func (s *Service) startLeases(t *durableDispatch) {
+func (s *Core) startLeases(t *durableDispatch) {
 	l := &t.leasing
 	if len(l.unstarted)+len(l.inherited) == 0 {
 		return
@@ -137,13 +137,13 @@ func (s *Service) startLeases(t *durableDispatch) {
 }
 
 // leaseTime returns how long a lease runs for which a client has asked with a time, or with 0.
-func (s *Service) leaseTime(t *durableDispatch, asked int64) int64 {
+func (s *Core) leaseTime(t *durableDispatch, asked int64) int64 {
 	d, _ := s.Machine.Durable(t.id)
 	return cmp.Or(asked, d.Rules().GetAckTimeout(), DefaultLease)
 }
 
 // endLeases records that the leases of messages have ended without a failed delivery, and reports whether there are any.
-func (s *Service) endLeases(t *durableDispatch, runs []Range) bool {
+func (s *Core) endLeases(t *durableDispatch, runs []Range) bool {
 	if len(runs) == 0 {
 		return false
 	}
@@ -154,7 +154,7 @@ func (s *Service) endLeases(t *durableDispatch, runs []Range) bool {
 }
 
 // settleReceipts carries out settlements, and returns the refusals as Call.Done gets them.
-func (s *Service) settleReceipts(by *Taker, list []Receipts, now cluster.Now) (refusals []byte) {
+func (s *Core) settleReceipts(by *Taker, list []Receipts, now cluster.Now) (refusals []byte) {
 	t, done := by.of, 0 // messages
 	for i := range list {
 		t.d.Hear(list[i].Lease, s.clock(now))
@@ -177,7 +177,7 @@ func (s *Service) settleReceipts(by *Taker, list []Receipts, now cluster.Now) (r
 }
 
 // settleAs settles messages that have one standing. It returns why it refuses them, or 0.
-func (s *Service) settleAs(t *durableDispatch, standing dispatch.Standing, x *Receipts, now cluster.Now) perdurepb.Reason {
+func (s *Core) settleAs(t *durableDispatch, standing dispatch.Standing, x *Receipts, now cluster.Now) perdurepb.Reason {
 	switch {
 	case standing == dispatch.Leased:
 		s.settleLeased(t, x, now)
@@ -195,7 +195,7 @@ func (s *Service) settleAs(t *durableDispatch, standing dispatch.Standing, x *Re
 }
 
 // settleLeased settles messages that the lease holds.
-func (s *Service) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now) {
+func (s *Core) settleLeased(t *durableDispatch, x *Receipts, now cluster.Now) {
 	switch x.Verb {
 	case perdurepb.LeaseSettlement_VERB_ACK:
 		t.acks = t.d.AckLeased(x.Lease, x.Range, t.acks)

@@ -23,7 +23,7 @@ type Move struct {
 
 // BeginMove sorts messages of one durable, and halts both durables until EndMove. The ids ascend, and there is at least one.
 // A message that the durable has given up is not free: it is about to become a dead letter.
-func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.Now) (Move, error) {
+func (s *Core) BeginMove(from, to store.Durable, ids []uint64, now cluster.Now) (Move, error) {
 	switch {
 	case !s.led:
 		return Move{}, cluster.ErrNotLeader
@@ -59,7 +59,7 @@ func (s *Service) BeginMove(from, to store.Durable, ids []uint64, now cluster.No
 }
 
 // EndMove lets the durables of a move continue. Call it once, when the transaction has its result, or was not proposed.
-func (s *Service) EndMove(move Move) {
+func (s *Core) EndMove(move Move) {
 	if !s.led || s.term != move.Term { // the halt has ended with its term
 		return
 	}

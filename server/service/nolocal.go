@@ -12,7 +12,7 @@ import (
 
 // RefuseLocal returns the sessions whose publishers are connected and belong to the client process of
 // a subscriber, ascending. Until Unclaim is called, Refusing has its durable.
-func (s *Service) RefuseLocal(sub *Subscription) (sessions []uint64) {
+func (s *Core) RefuseLocal(sub *Subscription) (sessions []uint64) {
 	s.refusing[claim{durable: sub.Durable, process: sub.Process}] = struct{}{}
 	for _, p := range s.publishers {
 		if p.Process == sub.Process && p.Session != 0 {
@@ -25,7 +25,7 @@ func (s *Service) RefuseLocal(sub *Subscription) (sessions []uint64) {
 
 // Refusing returns the durables whose subscribers refuse the messages of a client process,
 // ascending.
-func (s *Service) Refusing(process uint64) (durables []uint64) {
+func (s *Core) Refusing(process uint64) (durables []uint64) {
 	if process == 0 {
 		return nil
 	}

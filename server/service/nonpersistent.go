@@ -26,7 +26,7 @@ type Passing struct {
 // Pass hands messages that are not stored to the subscribers that are attached. Every durable gets
 // those that it wants, and a shared one hands them to the subscriber with the most credit. Nothing
 // is remembered: missed is how many the durables wanted and did not get.
-func (s *Service) Pass(p Passing, now cluster.Now) (handed, missed uint64, err error) {
+func (s *Core) Pass(p Passing, now cluster.Now) (handed, missed uint64, err error) {
 	if !s.led {
 		return 0, 0, cluster.ErrNotLeader
 	}
@@ -61,7 +61,7 @@ func (s *Service) Pass(p Passing, now cluster.Now) (handed, missed uint64, err e
 	return handed, missed, nil
 }
 
-func (s *Service) roomiest(t *durableDispatch) *Subscription {
+func (s *Core) roomiest(t *durableDispatch) *Subscription {
 	best := s.subs[t.subs[0]]
 	for _, id := range t.subs[1:] {
 		if sub := s.subs[id]; sub.room > best.room {
@@ -73,7 +73,7 @@ func (s *Service) roomiest(t *durableDispatch) *Subscription {
 
 // GrantPassed gives a subscriber credit back for messages that are not stored. If it missed some
 // since the last delivery, it learns that now.
-func (s *Service) GrantPassed(id, bytes uint64) {
+func (s *Core) GrantPassed(id, bytes uint64) {
 	sub := s.subs[id]
 	if sub == nil || bytes == 0 {
 		return
@@ -87,7 +87,7 @@ func (s *Service) GrantPassed(id, bytes uint64) {
 
 // Missed returns how many messages that were not stored the subscribers of a durable have missed
 // since this service leads.
-func (s *Service) Missed(durable uint64) uint64 {
+func (s *Core) Missed(durable uint64) uint64 {
 	if t := s.durables[durable]; t != nil {
 		return t.missed
 	}

@@ -33,7 +33,7 @@ func orderOf(d store.Durable) (field string, ordered bool) {
 }
 
 // order makes a new dispatch follow the order by key, the priorities and the redelivery that the rules demand.
-func (s *Service) order(t *durableDispatch) {
+func (s *Core) order(t *durableDispatch) {
 	d, _ := s.Machine.Durable(t.id)
 	t.owners.on = d.Rules().GetByGroup()
 	if t.field, t.ordered = orderOf(d); t.ordered {
@@ -49,7 +49,7 @@ func (s *Service) order(t *durableDispatch) {
 }
 
 // reorder starts the dispatch of durables again whose order or redelivery has changed with the definition.
-func (s *Service) reorder() {
+func (s *Core) reorder() {
 	if s.Machine.Revision() == s.orderRevision {
 		return
 	}
@@ -60,7 +60,7 @@ func (s *Service) reorder() {
 }
 
 // reorderOne is reorder for one durable.
-func (s *Service) reorderOne(id uint64) {
+func (s *Core) reorderOne(id uint64) {
 	t := s.durables[id]
 	d, ok := s.Machine.Durable(id)
 	if t == nil || !ok {
@@ -75,7 +75,7 @@ func (s *Service) reorderOne(id uint64) {
 }
 
 // changed makes the dispatch of a durable follow its new own rules.
-func (s *Service) changed(id uint64) {
+func (s *Core) changed(id uint64) {
 	s.reorderOne(id)
 	if d, ok := s.Machine.Durable(id); ok && d.Counted() && s.durables[id] == nil {
 		s.scannedRevision = 0 // its messages may have failed often enough now
@@ -90,7 +90,7 @@ func (s *Service) changed(id uint64) {
 }
 
 // readAhead asks for the keys of the next messages, if a durable will soon need them.
-func (s *Service) readAhead(t *durableDispatch) {
+func (s *Core) readAhead(t *durableDispatch) {
 	t.d.Clock(s.now)
 	if !t.ordered || t.unread || len(t.subs)+len(t.taking.takes) == 0 {
 		return
@@ -104,7 +104,7 @@ func (s *Service) readAhead(t *durableDispatch) {
 }
 
 // NextUnread returns messages of one durable. The caller reads their keys and calls Learn.
-func (s *Service) NextUnread() (u Unread, ok bool) {
+func (s *Core) NextUnread() (u Unread, ok bool) {
 	for len(s.unread) > 0 && !ok {
 		t := s.unread[0]
 		s.unread = s.unread[1:]
@@ -116,7 +116,7 @@ func (s *Service) NextUnread() (u Unread, ok bool) {
 	return u, ok
 }
 
-func (s *Service) unreadOf(t *durableDispatch) (Unread, bool) {
+func (s *Core) unreadOf(t *durableDispatch) (Unread, bool) {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok {
 		return Unread{}, false
@@ -129,7 +129,7 @@ func (s *Service) unreadOf(t *durableDispatch) (Unread, bool) {
 }
 
 // inBatches finds the first unreadBatches batches of pending messages.
-func (s *Service) inBatches(of uint64, ids []Range) (found []store.Found) {
+func (s *Core) inBatches(of uint64, ids []Range) (found []store.Found) {
 	var last message.ID // of the last batch
 	for _, r := range ids {
 		for r.First <= r.Last {
@@ -149,7 +149,7 @@ func (s *Service) inBatches(of uint64, ids []Range) (found []store.Found) {
 
 // Learn tells the dispatch the keys of the messages that NextUnread has returned. Those that are
 // not in keyed, which ascends, have no key.
-func (s *Service) Learn(u Unread, keyed []dispatch.Keyed) {
+func (s *Core) Learn(u Unread, keyed []dispatch.Keyed) {
 	t := u.of
 	d, ok := s.Machine.Durable(t.id)
 	if !ok || s.durables[t.id] != t {
@@ -170,7 +170,7 @@ func (s *Service) Learn(u Unread, keyed []dispatch.Keyed) {
 }
 
 // Unreadable makes NextUnread return the same messages again.
-func (s *Service) Unreadable(u Unread) {
+func (s *Core) Unreadable(u Unread) {
 	if s.durables[u.of.id] == u.of && !slices.Contains(s.unread, u.of) {
 		s.unread = append(s.unread, u.of)
 	}

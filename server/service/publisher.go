@@ -19,7 +19,7 @@ type Publisher struct {
 
 // Keep registers a publisher's stream. It returns [cluster.ErrNotLeader] if the service
 // does not lead.
-func (s *Service) Keep(p *Publisher) error {
+func (s *Core) Keep(p *Publisher) error {
 	if !s.led {
 		return cluster.ErrNotLeader
 	}
@@ -28,14 +28,14 @@ func (s *Service) Keep(p *Publisher) error {
 }
 
 // Drop removes a publisher's stream, if it is registered.
-func (s *Service) Drop(p *Publisher) {
+func (s *Core) Drop(p *Publisher) {
 	if s.publishers[p.ID] == p {
 		delete(s.publishers, p.ID)
 	}
 }
 
 // sessions returns the sessions whose publishers are connected, ascending.
-func (s *Service) sessions() []uint64 {
+func (s *Core) sessions() []uint64 {
 	var ids []uint64
 	for _, p := range s.publishers {
 		if p.Session != 0 {

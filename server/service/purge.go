@@ -12,7 +12,7 @@ import (
 
 // PurgeUnheld issues a Purge of one durable that spares the messages that subscribers hold, and the waiting dead letters. The durable hands out
 // nothing until it is applied. done gets its result; ok is false if the service has stopped leading before.
-func (s *Service) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r store.Result, ok bool)) error {
+func (s *Core) PurgeUnheld(c *statepb.Purge, now cluster.Now, done func(r store.Result, ok bool)) error {
 	if !s.led {
 		return cluster.ErrNotLeader
 	}

@@ -4,7 +4,7 @@ import "github.com/perdure/perdure/store"
 
 // Ready returns how many pending messages of a durable are neither held, acknowledged, failed nor condemned.
 // An acknowledgement counts as soon as the leader has accepted it, so the caller need not wait for the log.
-func (s *Service) Ready(d store.Durable) uint64 {
+func (s *Core) Ready(d store.Durable) uint64 {
 	condemned := d.Condemned()
 	others := condemned.Len()
 	if t := s.durables[d.ID()]; t != nil {

@@ -19,7 +19,7 @@ type hold struct {
 }
 
 // follow makes the dispatcher follow the present rules of the durable.
-func (s *Service) follow(t *durableDispatch) {
+func (s *Core) follow(t *durableDispatch) {
 	src, ok := t.source.(source)
 	if !ok {
 		return
@@ -62,7 +62,7 @@ func (t *durableDispatch) given() int {
 }
 
 // giveBack applies one nack of a subscriber, and reports whether it owned the messages.
-func (s *Service) giveBack(t *durableDispatch, from *Subscription, n Nack, now cluster.Now) bool {
+func (s *Core) giveBack(t *durableDispatch, from *Subscription, n Nack, now cluster.Now) bool {
 	var v dispatch.Verdict
 	sub, notBefore, failed := from.ID, int64(0), t.d.Failures()
 	switch {
@@ -101,7 +101,7 @@ func mayHold(sub *Subscription, delay int64) bool {
 }
 
 // overdue proposes the end of the deliveries that subscribers and leases did not settle in time.
-func (s *Service) overdue(t *durableDispatch) {
+func (s *Core) overdue(t *durableDispatch) {
 	failed, excused, last := t.d.Lapsed()
 	for _, r := range failed {
 		t.leasing.end(r)
@@ -116,7 +116,7 @@ func (s *Service) overdue(t *durableDispatch) {
 
 // Leave is Detach for a subscriber that names the messages that its program has begun, in ascending
 // order. Only the deliveries of these fail.
-func (s *Service) Leave(id uint64, begun []Range) {
+func (s *Core) Leave(id uint64, begun []Range) {
 	sub := s.subs[id]
 	if sub == nil {
 		return

@@ -27,7 +27,7 @@ const millisecond = int64(1e6)
 // in order.
 type rig struct {
 	t     testing.TB
-	s     *Service
+	s     *Core
 	index uint64
 	term  uint64
 	mono  int64

@@ -68,7 +68,7 @@ func (t *durableDispatch) addConsumer(sub *Subscription) {
 }
 
 // bypass lets competing consumers pass the withheld messages when their wait has ended.
-func (s *Service) bypass(t *durableDispatch) {
+func (s *Core) bypass(t *durableDispatch) {
 	switch r := &t.rivals; {
 	case !t.d.HoldsBack() || !t.compete():
 		r.bypassAt = 0
@@ -81,7 +81,7 @@ func (s *Service) bypass(t *durableDispatch) {
 }
 
 // listNewcomers lists the new consumers, unless they must wait for a predecessor.
-func (s *Service) listNewcomers(t *durableDispatch) {
+func (s *Core) listNewcomers(t *durableDispatch) {
 	if len(t.rivals.newcomers) == 0 {
 		return
 	}
@@ -112,7 +112,7 @@ func (t *durableDispatch) awaitsPredecessor() bool {
 }
 
 // unlistEmptyHanded ends the wait for the absent holders if no message is left that they can have.
-func (s *Service) unlistEmptyHanded(t *durableDispatch) {
+func (s *Core) unlistEmptyHanded(t *durableDispatch) {
 	if t.holding.absent == nil {
 		return
 	}

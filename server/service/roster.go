@@ -48,7 +48,7 @@ func (x *RosterStream) name() store.RosterName {
 }
 
 // JoinRoster adds a stream, and replicates its Join. The servers of all replicas must know that command.
-func (s *Service) JoinRoster(x *RosterStream) error {
+func (s *Core) JoinRoster(x *RosterStream) error {
 	if !s.led {
 		return cluster.ErrNotLeader
 	}
@@ -70,7 +70,7 @@ func (s *Service) JoinRoster(x *RosterStream) error {
 
 // LeaveRoster ends a stream, and takes its client out of the roster. If the service still leads when that
 // is applied, it calls done. It does nothing if the stream has ended before.
-func (s *Service) LeaveRoster(x *RosterStream, done func()) {
+func (s *Core) LeaveRoster(x *RosterStream, done func()) {
 	if !s.removeRosterStream(x) {
 		return
 	}
@@ -89,7 +89,7 @@ func (s *Service) LeaveRoster(x *RosterStream, done func()) {
 }
 
 // removeRosterStream forgets a stream, and reports whether it was there.
-func (s *Service) removeRosterStream(x *RosterStream) bool {
+func (s *Core) removeRosterStream(x *RosterStream) bool {
 	key := x.name().String()
 	at := slices.Index(s.rosterStreams[key], x)
 	if at < 0 {
@@ -103,7 +103,7 @@ func (s *Service) removeRosterStream(x *RosterStream) bool {
 }
 
 // copyRoster returns a copy of a roster. It has no members if there is no such roster.
-func (s *Service) copyRoster(name store.RosterName) *store.Roster {
+func (s *Core) copyRoster(name store.RosterName) *store.Roster {
 	c := &store.Roster{RosterName: name}
 	if r := s.Roster(name); r != nil {
 		c.Sticky, c.Token, c.Members = r.Sticky, r.Token, slices.Clone(r.Members)
@@ -112,7 +112,7 @@ func (s *Service) copyRoster(name store.RosterName) *store.Roster {
 }
 
 // revised tells the streams and the subscribers of a roster that it has changed.
-func (s *Service) revised(name store.RosterName) {
+func (s *Core) revised(name store.RosterName) {
 	r := s.copyRoster(name)
 	streams := make(map[uint64]uint64, len(r.Members)) // by member
 	for _, m := range r.Members {
@@ -139,7 +139,7 @@ func (s *Service) revised(name store.RosterName) {
 }
 
 // endRosterStreams ends the streams of all groups and locks. Their clients stay in the rosters, and continue at the next leader.
-func (s *Service) endRosterStreams() {
+func (s *Core) endRosterStreams() {
 	for _, key := range sorted(s.rosterStreams) {
 		for _, x := range s.rosterStreams[key] {
 			x.Ended(perdurepb.Reason_REASON_NOT_LEADER)

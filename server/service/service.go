@@ -9,11 +9,11 @@ import (
 	"github.com/perdure/perdure/store"
 )
 
-// Service is one persistence service. See the package comment. Only turns of its group
+// Core is one persistence service. See the package comment. Only turns of its group
 // may use it. Turns run one at a time, though not always on the same goroutine.
 //
 // Its own fields last as long as the replica. A field that only a leader needs belongs in [termState].
-type Service struct {
+type Core struct {
 	*store.Machine
 	Hooks
 	termState
@@ -31,8 +31,8 @@ type Service struct {
 }
 
 // New returns a service with an empty machine.
-func New() *Service {
-	return &Service{
+func New() *Core {
+	return &Core{
 		Machine:   store.New(),
 		Hooks:     defaultHooks,
 		termState: newTermState(),
@@ -52,9 +52,9 @@ func sorted[K cmp.Ordered, V any](m map[K]V) []K {
 }
 
 // Live implements [cluster.Machine].
-func (s *Service) Live(r cluster.Range, yield func(index uint64)) { s.Machine.Live(r.Lo, r.Hi, yield) }
+func (s *Core) Live(r cluster.Range, yield func(index uint64)) { s.Machine.Live(r.Lo, r.Hi, yield) }
 
 var (
-	_ cluster.Machine[store.Result] = (*Service)(nil)
-	_ cluster.Leading               = (*Service)(nil)
+	_ cluster.Machine[store.Result] = (*Core)(nil)
+	_ cluster.Leading               = (*Core)(nil)
 )

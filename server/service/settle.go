@@ -6,7 +6,7 @@ import (
 )
 
 // Grant gives a subscriber more credit, up to [MaxCredit].
-func (s *Service) Grant(id uint64, credit dispatch.Credit) {
+func (s *Core) Grant(id uint64, credit dispatch.Credit) {
 	if sub := s.subs[id]; sub != nil {
 		credit.Messages = min(credit.Messages, uint64(MaxCredit-sub.left))
 		sub.left += int64(credit.Messages)
@@ -18,20 +18,20 @@ func (s *Service) Grant(id uint64, credit dispatch.Credit) {
 }
 
 // SetBurst takes the number of messages that a subscriber handles in a millisecond, unless it is 0.
-func (s *Service) SetBurst(id uint64, messages uint32) {
+func (s *Core) SetBurst(id uint64, messages uint32) {
 	if sub := s.subs[id]; sub != nil && messages > 0 {
 		s.durables[sub.Durable].d.SetBurst(id, messages)
 	}
 }
 
 // StopClock stops the clock of a stream while that waits for memory, or ends such a wait.
-func (s *Service) StopClock(c *dispatch.Clock, stops bool, now cluster.Now) {
+func (s *Core) StopClock(c *dispatch.Clock, stops bool, now cluster.Now) {
 	c.Wait(stops, s.clock(now))
 }
 
 // Settle applies a subscriber's acknowledgements and nacks. A subscription that has
 // ended owns no messages.
-func (s *Service) Settle(id uint64, m Settlement, now cluster.Now) {
+func (s *Core) Settle(id uint64, m Settlement, now cluster.Now) {
 	sub := s.subs[id]
 	if sub == nil {
 		if m.Done != nil {
@@ -90,7 +90,7 @@ func (t *durableDispatch) join() {
 
 // Unacked returns how many unsettled messages the subscribers and leases of a durable hold, and
 // how many subscribers and workers there are.
-func (s *Service) Unacked(durable uint64) (held, subscribers uint64) {
+func (s *Core) Unacked(durable uint64) (held, subscribers uint64) {
 	if t := s.durables[durable]; t != nil {
 		return t.d.Held().Held, t.users()
 	}
@@ -98,7 +98,7 @@ func (s *Service) Unacked(durable uint64) (held, subscribers uint64) {
 }
 
 // Suspects returns how many messages of a durable are on trial, or wait for one. It is 0 while no trial holds up a subscriber.
-func (s *Service) Suspects(durable uint64) uint64 {
+func (s *Core) Suspects(durable uint64) uint64 {
 	t := s.durables[durable]
 	if t == nil {
 		return 0

@@ -54,7 +54,7 @@ func (s source) Watermark() message.ID { return s.durable.Watermark() }
 func (s source) Limit() message.ID     { return s.durable.Limit() }
 
 // counts returns the delivery counts of a message from the durable's record.
-func (s *Service) counts(id uint64, m message.ID) (ended, possible uint32) {
+func (s *Core) counts(id uint64, m message.ID) (ended, possible uint32) {
 	d, ok := s.Machine.Durable(id)
 	if !ok {
 		return 0, 0

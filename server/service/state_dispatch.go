@@ -49,7 +49,7 @@ func newDispatchState() dispatchState {
 // restartDispatch forgets all dispatch state after a saved state has replaced stores.
 // Subscribers and publishers start again. Commands that are still being replicated no
 // longer belong to any durable.
-func (s *Service) restartDispatch() {
+func (s *Core) restartDispatch() {
 	s.endStreams()
 	s.dispatchState = newDispatchState()
 	on := s.issued.All()
@@ -73,7 +73,7 @@ func (s *Service) restartDispatch() {
 
 // endStreams ends the streams of subscribers, takers and publishers, and tells the waiters that their outcome is unknown.
 // The caller then replaces the dispatchState.
-func (s *Service) endStreams() {
+func (s *Core) endStreams() {
 	var waiters []waiter
 	for _, is := range s.issued.All() {
 		waiters = append(waiters, is.waiters...)
@@ -93,14 +93,14 @@ func (s *Service) endStreams() {
 	}
 }
 
-func (s *Service) markReady(t *durableDispatch) {
+func (s *Core) markReady(t *durableDispatch) {
 	if !t.ready {
 		t.ready = true
 		s.ready = append(s.ready, t)
 	}
 }
 
-func (s *Service) want(t *durableDispatch, urgent bool) {
+func (s *Core) want(t *durableDispatch, urgent bool) {
 	s.urgent = s.urgent || urgent
 	if !t.waits {
 		t.waits = true

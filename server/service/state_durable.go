@@ -62,7 +62,7 @@ func (t *durableDispatch) users() uint64 { return uint64(len(t.subs)) + t.d.Work
 // ErrNoDurable means that the durable does not exist, or was deleted.
 var ErrNoDurable = errors.New("service: no such durable")
 
-func (s *Service) dispatchOf(durable uint64) (*durableDispatch, error) {
+func (s *Core) dispatchOf(durable uint64) (*durableDispatch, error) {
 	if t := s.durables[durable]; t != nil {
 		return t, nil
 	}
@@ -80,7 +80,7 @@ func (s *Service) dispatchOf(durable uint64) (*durableDispatch, error) {
 }
 
 // removed ends the subscriptions of a deleted durable.
-func (s *Service) removed(id uint64) {
+func (s *Core) removed(id uint64) {
 	s.watchers.wake(id)
 	t := s.durables[id]
 	if t == nil {
@@ -97,7 +97,7 @@ func (s *Service) removed(id uint64) {
 
 // restartDurable ends the subscriptions of a durable that was rewound or sealed, or whose id has changed, in
 // the same way as a change of leader does: settlements that were not applied before are lost.
-func (s *Service) restartDurable(id uint64) {
+func (s *Core) restartDurable(id uint64) {
 	t := s.durables[id]
 	if t == nil {
 		return
@@ -125,7 +125,7 @@ func (s *Service) restartDurable(id uint64) {
 // caughtUp notes that a command of the earlier dispatch of a durable was applied. The next dispatch
 // does not learn what such commands change, so it hands out nothing before the last one. A new
 // leader waits for the commands of earlier terms in the same way.
-func (s *Service) caughtUp(durable uint64) {
+func (s *Core) caughtUp(durable uint64) {
 	s.outdated[durable]--
 	if s.outdated[durable] > 0 {
 		return
@@ -140,7 +140,7 @@ func (s *Service) caughtUp(durable uint64) {
 
 // dropDurable ends the dispatch of a durable. It returns the waiters whose settlements were
 // not proposed yet.
-func (s *Service) dropDurable(t *durableDispatch) []waiter {
+func (s *Core) dropDurable(t *durableDispatch) []waiter {
 	delete(s.durables, t.id)
 	t.d.Close()
 	s.scannedRevision = 0

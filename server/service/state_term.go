@@ -44,7 +44,7 @@ func newTermState() termState {
 }
 
 // Lead implements [cluster.Leading].
-func (s *Service) Lead(term uint64, now cluster.Now) {
+func (s *Core) Lead(term uint64, now cluster.Now) {
 	s.termState = newTermState() // late calls of the last term's streams may have written to it
 	s.led, s.term = true, term
 	s.Machine.Count(true)
@@ -58,7 +58,7 @@ func (s *Service) Lead(term uint64, now cluster.Now) {
 
 // Unlead implements [cluster.Leading]: it ends all streams, so that clients look for
 // the new leader.
-func (s *Service) Unlead() {
+func (s *Core) Unlead() {
 	s.led = false // before any callback, so that none can begin new work
 	s.Machine.Count(false)
 	for _, q := range s.queued { // so that their waiters are told
@@ -72,4 +72,4 @@ func (s *Service) Unlead() {
 }
 
 // Leads returns the term, and reports whether the service leads.
-func (s *Service) Leads() (term uint64, ok bool) { return s.term, s.led }
+func (s *Core) Leads() (term uint64, ok bool) { return s.term, s.led }

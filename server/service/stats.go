@@ -63,7 +63,7 @@ type Choice struct {
 
 // Flows describes the stores, ascending by id. It passes once over all durables, and its
 // result is bounded by the choice.
-func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
+func (s *Core) Flows(c Choice, now cluster.Now) []StoreFlow {
 	if c.Sum {
 		return []StoreFlow{s.sum(now)}
 	}
@@ -110,7 +110,7 @@ func (s *Service) Flows(c Choice, now cluster.Now) []StoreFlow {
 
 // Walk describes each store, after its durables if ofDurable is not nil. Unlike Flows, it needs no memory
 // for them. The flows have no tally, and are valid only during the call that gets them.
-func (s *Service) Walk(now cluster.Now, ofStore func(store.Store, *Flow), ofDurable func(store.Store, store.Durable, *Flow)) {
+func (s *Core) Walk(now cluster.Now, ofStore func(store.Store, *Flow), ofDurable func(store.Store, store.Durable, *Flow)) {
 	var all, one Flow
 	s.Machine.Stores(func(st store.Store) bool {
 		var o oldest
@@ -132,7 +132,7 @@ func (s *Service) Walk(now cluster.Now, ofStore func(store.Store, *Flow), ofDura
 }
 
 // FlowOf describes a durable of a store, without its tally.
-func (s *Service) FlowOf(st store.Store, d store.Durable, now cluster.Now) (f Flow) {
+func (s *Core) FlowOf(st store.Store, d store.Durable, now cluster.Now) (f Flow) {
 	var o oldest
 	s.addFlow(&f, &o, d)
 	f.date(st, o, now)
@@ -140,7 +140,7 @@ func (s *Service) FlowOf(st store.Store, d store.Durable, now cluster.Now) (f Fl
 }
 
 // sum describes all stores as one.
-func (s *Service) sum(now cluster.Now) (total StoreFlow) {
+func (s *Core) sum(now cluster.Now) (total StoreFlow) {
 	s.Walk(now, func(st store.Store, f *Flow) {
 		one := StoreFlow{Flow: *f}
 		one.Tally = st.Tally()
@@ -216,7 +216,7 @@ func (f *Flow) date(st store.Store, o oldest, now cluster.Now) {
 }
 
 // addFlow adds the present state of a durable to f and o.
-func (s *Service) addFlow(f *Flow, o *oldest, d store.Durable) {
+func (s *Core) addFlow(f *Flow, o *oldest, d store.Durable) {
 	if t := s.durables[d.ID()]; t != nil {
 		f.Unacked += t.d.Held().Held
 		f.Subscribers += t.users()

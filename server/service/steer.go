@@ -41,7 +41,7 @@ type steering struct {
 }
 
 // Steer carries out m. Call Unsteer when the stream has ended.
-func (s *Service) Steer(sub *Subscription, m Steer, now cluster.Now) {
+func (s *Core) Steer(sub *Subscription, m Steer, now cluster.Now) {
 	x := &sub.limits
 	switch {
 	case x.over || !s.led:
@@ -82,7 +82,7 @@ func (s *Service) Steer(sub *Subscription, m Steer, now cluster.Now) {
 const minCredit = -1 << 32
 
 // limit tells the dispatcher the limits of an attached subscriber.
-func (s *Service) limit(t *durableDispatch, sub *Subscription) {
+func (s *Core) limit(t *durableDispatch, sub *Subscription) {
 	x := &sub.limits
 	if n := min(max(x.shift, minCredit-sub.left), MaxCredit-sub.left); n != 0 {
 		sub.left += n
@@ -94,7 +94,7 @@ func (s *Service) limit(t *durableDispatch, sub *Subscription) {
 }
 
 // ask lets the dispatcher look for the message that q may ask for.
-func (s *Service) ask(t *durableDispatch, q *steering, now int64) {
+func (s *Core) ask(t *durableDispatch, q *steering, now int64) {
 	if q.Now && s.subs[q.sub.ID] == q.sub {
 		q.until = now + s.Patience()
 		t.d.Ask(q.sub.ID, true)
@@ -104,7 +104,7 @@ func (s *Service) ask(t *durableDispatch, q *steering, now int64) {
 }
 
 // Unsteer takes a subscription whose stream has ended from its pool. It may be repeated.
-func (s *Service) Unsteer(sub *Subscription) {
+func (s *Core) Unsteer(sub *Subscription) {
 	x := &sub.limits
 	if !x.over && x.seat != nil {
 		x.seat.Leave()
@@ -113,7 +113,7 @@ func (s *Service) Unsteer(sub *Subscription) {
 }
 
 // awaitsAssign reports whether a delivery to a subscriber still waits for the log.
-func (s *Service) awaitsAssign(sub *Subscription) bool {
+func (s *Core) awaitsAssign(sub *Subscription) bool {
 	return slices.ContainsFunc(s.assigned, func(a assigned) bool { return a.to == sub })
 }
 
@@ -126,7 +126,7 @@ func (t *durableDispatch) steersDue() (due int64) {
 }
 
 // answerSteers answers what it can. A subscriber that asks for a message waits as a hurried take does.
-func (s *Service) answerSteers(t *durableDispatch) {
+func (s *Core) answerSteers(t *durableDispatch) {
 	if len(t.steers) == 0 {
 		return
 	}

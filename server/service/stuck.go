@@ -35,7 +35,7 @@ type Stuck struct {
 }
 
 // Stuck finds the stuck keys of a durable with an order of keys. Only the leader knows them.
-func (s *Service) Stuck(durable uint64) (x Stuck) {
+func (s *Core) Stuck(durable uint64) (x Stuck) {
 	t := s.durables[durable]
 	if t == nil || !t.ordered {
 		return x

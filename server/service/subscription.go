@@ -137,7 +137,7 @@ type Nack struct {
 }
 
 // Subscription returns an attached subscriber, or nil.
-func (s *Service) Subscription(id uint64) *Subscription { return s.subs[id] }
+func (s *Core) Subscription(id uint64) *Subscription { return s.subs[id] }
 
 // claim is the right of one process to attach to a standard durable.
 type claim struct {
@@ -155,7 +155,7 @@ func claimOf(sub *Subscription) claim {
 // Claim reserves a standard durable for a subscription until Unclaim is called, so that
 // its attachment can be replicated. It returns false if the same process already
 // subscribes to the durable, or has claimed it.
-func (s *Service) Claim(sub *Subscription) bool {
+func (s *Core) Claim(sub *Subscription) bool {
 	c := claimOf(sub)
 	if other := s.claims[c]; other != nil && other != sub || s.Subscribed(sub.Durable, sub.Process) {
 		return false
@@ -165,7 +165,7 @@ func (s *Service) Claim(sub *Subscription) bool {
 }
 
 // Unclaim releases the claim of a subscription, if it has one.
-func (s *Service) Unclaim(sub *Subscription) {
+func (s *Core) Unclaim(sub *Subscription) {
 	if c := claimOf(sub); s.claims[c] == sub {
 		delete(s.claims, c)
 		delete(s.refusing, c)
@@ -176,7 +176,7 @@ func (s *Service) Unclaim(sub *Subscription) {
 }
 
 // Subscribers returns the subscribers of a durable.
-func (s *Service) Subscribers(durable uint64) (subs []*Subscription) {
+func (s *Core) Subscribers(durable uint64) (subs []*Subscription) {
 	if t := s.durables[durable]; t != nil {
 		for _, id := range t.subs {
 			subs = append(subs, s.subs[id])
@@ -186,7 +186,7 @@ func (s *Service) Subscribers(durable uint64) (subs []*Subscription) {
 }
 
 // Held returns how many unsettled messages a subscription holds.
-func (s *Service) Held(id uint64) uint64 {
+func (s *Core) Held(id uint64) uint64 {
 	sub := s.subs[id]
 	if sub == nil {
 		return 0
@@ -196,7 +196,7 @@ func (s *Service) Held(id uint64) uint64 {
 
 // Unheld removes the messages that the subscribers of a durable hold from found, and returns the rest. Only
 // a leader knows them.
-func (s *Service) Unheld(durable uint64, found []store.Found) []store.Found {
+func (s *Core) Unheld(durable uint64, found []store.Found) []store.Found {
 	t := s.durables[durable]
 	if t == nil {
 		return found
@@ -216,7 +216,7 @@ func (s *Service) Unheld(durable uint64, found []store.Found) []store.Found {
 
 // Users yields every durable that has subscribers, or had some under this leader: its store, how
 // many unsettled messages its subscribers hold, and how many there are.
-func (s *Service) Users(yield func(store, unacked, subscribers uint64)) {
+func (s *Core) Users(yield func(store, unacked, subscribers uint64)) {
 	for id, t := range s.durables {
 		if d, ok := s.Machine.Durable(id); ok {
 			yield(d.Store(), t.d.Held().Held, t.users())

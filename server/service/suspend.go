@@ -30,7 +30,7 @@ type suspension struct {
 
 // clock is the time of dispatch. It stands still while the cluster is suspended or the leader
 // has no quorum, so that no delay or lease runs out.
-func (s *Service) clock(now cluster.Now) int64 {
+func (s *Core) clock(now cluster.Now) int64 {
 	return cmp.Or(s.suspension.stopped, now.Mono) - s.suspension.before
 }
 
@@ -45,7 +45,7 @@ func (x *suspension) stopClock(stop bool, now cluster.Now) {
 
 // suspended follows the applied state, and reports whether the cluster is suspended, so
 // that nothing may be handed out.
-func (s *Service) suspended(now cluster.Now) bool {
+func (s *Core) suspended(now cluster.Now) bool {
 	x, on := &s.suspension, s.Machine.Suspended()
 	switch {
 	case !on && x.since == 0:
@@ -80,7 +80,7 @@ func (s *Service) suspended(now cluster.Now) bool {
 
 // quiet reports whether the leader waits for no message any more, and everything that subscribers
 // settled is applied.
-func (s *Service) quiet() bool {
+func (s *Core) quiet() bool {
 	if len(s.waiting)+len(s.queued) > 0 || s.issued.Len() > 0 {
 		return false
 	}
@@ -96,7 +96,7 @@ func (s *Service) quiet() bool {
 // grace period is over. done gets the number of messages that were left. Its error is
 // [ErrResumed] or [cluster.ErrNotLeader] if that happened first. It runs in a turn of
 // the group and must not block.
-func (s *Service) AwaitQuiet(done func(recalled uint64, err error)) {
+func (s *Core) AwaitQuiet(done func(recalled uint64, err error)) {
 	switch {
 	case !s.led:
 		done(0, cluster.ErrNotLeader)
@@ -107,7 +107,7 @@ func (s *Service) AwaitQuiet(done func(recalled uint64, err error)) {
 	}
 }
 
-func (s *Service) answerQuiet(err error) {
+func (s *Core) answerQuiet(err error) {
 	waiters := s.suspension.waiters
 	s.suspension.waiters = nil
 	for _, done := range waiters {

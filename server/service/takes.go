@@ -111,7 +111,7 @@ func (x *taking) deadline() int64 {
 
 // OpenTaker adds the stream of a taker. The durable must have a lineage of leases. A suspended cluster
 // accepts takers only while it waits for settlements.
-func (s *Service) OpenTaker(x *Taker) error {
+func (s *Core) OpenTaker(x *Taker) error {
 	if !s.led || s.outdated[x.Durable] > 0 {
 		return cluster.ErrNotLeader
 	}
@@ -130,7 +130,7 @@ func (s *Service) OpenTaker(x *Taker) error {
 }
 
 // CloseTaker removes the stream of a taker. It abandons the takes whose answers the client does not have.
-func (s *Service) CloseTaker(x *Taker, unanswered []uint64) {
+func (s *Core) CloseTaker(x *Taker, unanswered []uint64) {
 	if t := x.of; t != nil {
 		x.end()
 		t.taking.takers = slices.DeleteFunc(t.taking.takers, func(o *Taker) bool { return o == x })
@@ -152,7 +152,7 @@ func (x *taking) endStreams(why perdurepb.Reason) {
 }
 
 // Call carries out a call of a taker. It does nothing if the stream has ended.
-func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
+func (s *Core) Call(x *Taker, c Call, now cluster.Now) {
 	t := x.of
 	if t == nil {
 		return
@@ -186,7 +186,7 @@ func (s *Service) Call(x *Taker, c Call, now cluster.Now) {
 }
 
 // enter makes a take wait, or refuses it.
-func (s *Service) enter(t *durableDispatch, k *take, now cluster.Now) {
+func (s *Core) enter(t *durableDispatch, k *take, now cluster.Now) {
 	x := &t.taking
 	var refused error
 	switch {
@@ -234,7 +234,7 @@ func (x *taking) dequeue(k *take) {
 }
 
 // abandon ends a take, and releases the messages of its lease. It reports whether there were any.
-func (s *Service) abandon(t *durableDispatch, lease uint64) bool {
+func (s *Core) abandon(t *durableDispatch, lease uint64) bool {
 	if k := t.taking.takes[lease]; k != nil {
 		t.answer(k, Answer{Abandoned: true})
 	}
@@ -253,7 +253,7 @@ func (t *durableDispatch) refuseTakes() {
 
 // callTake puts the next take of a standard durable into the dispatcher. If the record has an attachment, its
 // subscriber may be on its way from the last leader. So the take first waits for it, as a standby does.
-func (s *Service) callTake(t *durableDispatch) {
+func (s *Core) callTake(t *durableDispatch) {
 	x := &t.taking
 	if x.kept = 0; len(x.queue) == 0 || t.d.Has(x.queue[0].Lease) {
 		return
@@ -290,7 +290,7 @@ func (t *durableDispatch) fill(lease uint64, d Delivery) {
 }
 
 // lend gives leases to the takes that Next has served, and answers them when the log has the leases.
-func (s *Service) lend(t *durableDispatch) {
+func (s *Core) lend(t *durableDispatch) {
 	if len(t.taking.served) == 0 {
 		return
 	}
@@ -323,14 +323,14 @@ func (s *Service) lend(t *durableDispatch) {
 }
 
 // looking reports whether the leader is still finding out what a durable can deliver.
-func (s *Service) looking(t *durableDispatch) bool {
+func (s *Core) looking(t *durableDispatch) bool {
 	d, _ := s.Machine.Durable(t.id)
 	return !d.Paused() && (t.d.Blocked() || t.unread || t.taking.kept != 0 || d.Replaying() || s.halts[t.id] > 0 || t.announcement.pending)
 }
 
 // answerHurried gives empty answers to the hurried takes. While the leader is still finding out what is
 // deliverable, they wait, but at most for the cluster's client_timeout.
-func (s *Service) answerHurried(t *durableDispatch) {
+func (s *Core) answerHurried(t *durableDispatch) {
 	x := &t.taking
 	if len(x.hurried) == 0 {
 		return

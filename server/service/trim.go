@@ -11,7 +11,7 @@ import (
 // It chooses after it has served the subscribers, and withdraws the chosen messages at once. So no subscriber holds one when the Trim is applied.
 
 // noteOverfull makes the leader look at the limits of durables, also of those without a subscriber.
-func (s *Service) noteOverfull(durables []uint64) {
+func (s *Core) noteOverfull(durables []uint64) {
 	for _, id := range durables {
 		if t, err := s.dispatchOf(id); err == nil {
 			s.markReady(t)
@@ -20,7 +20,7 @@ func (s *Service) noteOverfull(durables []uint64) {
 }
 
 // trim discards the waiting messages of a durable that pass its limits.
-func (s *Service) trim(t *durableDispatch, now cluster.Now) {
+func (s *Core) trim(t *durableDispatch, now cluster.Now) {
 	d, ok := s.Machine.Durable(t.id)
 	if !ok || t.failing.trimmed >= store.TrimPiece || !s.Machine.Overfull(d) {
 		return

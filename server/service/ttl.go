@@ -11,7 +11,7 @@ type Lifetime struct {
 
 // lifetime returns the lifetime of the batch that has a message. The time of the store has run on
 // since the last entry.
-func (s *Service) lifetime(durable uint64, id message.ID) Lifetime {
+func (s *Core) lifetime(durable uint64, id message.ID) Lifetime {
 	l, ok := s.Machine.Lifetime(durable, id)
 	if !ok {
 		return Lifetime{}

@@ -36,7 +36,7 @@ func (u *upkeep) deadline() int64 {
 
 // upkeeping appends the maintenance commands that are due. They are in issued without a
 // durable.
-func (s *Service) upkeeping(dst [][]byte, now cluster.Now) [][]byte {
+func (s *Core) upkeeping(dst [][]byte, now cluster.Now) [][]byte {
 	u := &s.upkeep
 	if u.entries >= checksumEntries || u.entries > 0 && now.Mono >= u.checksum {
 		index, hash := s.Machine.Checksum()

@@ -66,7 +66,7 @@ type audience struct {
 }
 
 // Watch adds a watcher.
-func (s *Service) Watch(w *Watcher) {
+func (s *Core) Watch(w *Watcher) {
 	if w.of != nil {
 		return
 	}
@@ -86,7 +86,7 @@ func (s *Service) Watch(w *Watcher) {
 }
 
 // Unwatch removes a watcher. It may be called again.
-func (s *Service) Unwatch(w *Watcher) {
+func (s *Core) Unwatch(w *Watcher) {
 	d := w.of
 	if d == nil || s.watchers[w.Durable] != d {
 		return
@@ -117,7 +117,7 @@ func (d *watched) count(length, n int) {
 
 // Use notes that a client reads or changes the keys of a durable. So the durable counts as used,
 // although it has no subscriber.
-func (s *Service) Use(durable uint64) {
+func (s *Core) Use(durable uint64) {
 	if !s.led || !s.expires(durable) {
 		return
 	}
@@ -129,7 +129,7 @@ func (s *Service) Use(durable uint64) {
 
 // usedKeys appends the durables whose keys were used since the last call, or are watched, if they are
 // deleted when unused.
-func (s *Service) usedKeys(dst []uint64) []uint64 {
+func (s *Core) usedKeys(dst []uint64) []uint64 {
 	for _, id := range sorted(s.watchers) {
 		if s.expires(id) {
 			dst = append(dst, id)
@@ -141,7 +141,7 @@ func (s *Service) usedKeys(dst []uint64) []uint64 {
 }
 
 // keysChanged wakes the watchers of the keys that the last entry has changed in a durable.
-func (s *Service) keysChanged(durable uint64) {
+func (s *Core) keysChanged(durable uint64) {
 	w := s.watchers[durable]
 	if w == nil {
 		return

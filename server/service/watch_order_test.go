@@ -12,7 +12,7 @@ import (
 
 // The simulator replays a run only if watchers wake in a fixed order.
 func TestWatchersWakeInAFixedOrder(t *testing.T) {
-	s, woken := &Service{watchers: watchers{}}, ""
+	s, woken := &Core{watchers: watchers{}}, ""
 	var all []*Watcher
 	for i, name := range "abcdef" {
 		w := &Watcher{Durable: uint64(i / 4), Wake: func() { woken += string(name) }}

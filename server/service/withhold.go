@@ -5,7 +5,7 @@ import "github.com/perdure/perdure/durable/dispatch"
 // The server withholds deliveries whose bytes it cannot read. They have reached no client, so they do not count.
 
 // Withhold gives back a delivery that was not sent. The subscriber gets no further ones until DeliverAgain.
-func (s *Service) Withhold(subscription uint64, d Delivery) {
+func (s *Core) Withhold(subscription uint64, d Delivery) {
 	sub := s.subs[subscription]
 	if sub == nil {
 		return
@@ -20,7 +20,7 @@ func (s *Service) Withhold(subscription uint64, d Delivery) {
 }
 
 // DeliverAgain ends the effect of Withhold.
-func (s *Service) DeliverAgain(subscription uint64) {
+func (s *Core) DeliverAgain(subscription uint64) {
 	if sub := s.subs[subscription]; sub != nil {
 		t := s.durables[sub.Durable]
 		t.d.Pause(subscription, false)
@@ -29,7 +29,7 @@ func (s *Service) DeliverAgain(subscription uint64) {
 }
 
 // WithholdTaken gives back deliveries of a lease that were not sent.
-func (s *Service) WithholdTaken(x *Taker, lease uint64, unsent []Delivery) {
+func (s *Core) WithholdTaken(x *Taker, lease uint64, unsent []Delivery) {
 	t := s.durables[x.Durable]
 	if t == nil {
 		return

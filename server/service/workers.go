@@ -9,7 +9,7 @@ import (
 type WorkerState = dispatch.WorkerState
 
 // hear notes a call of a taker, or of a program for which it acts. The taker itself counts as long as its stream is open.
-func (s *Service) hear(x *Taker, c *dispatch.Caller, now cluster.Now) *dispatch.Worker {
+func (s *Core) hear(x *Taker, c *dispatch.Caller, now cluster.Now) *dispatch.Worker {
 	w := x.of.d.Workers.Hear(c, s.clock(now), now.Wall)
 	if w != nil && !c.Gateway && x.own == nil {
 		x.own = w
@@ -26,7 +26,7 @@ func (x *Taker) end() {
 }
 
 // Workers returns the workers of a durable. Only a leader knows them.
-func (s *Service) Workers(durable uint64) []WorkerState {
+func (s *Core) Workers(durable uint64) []WorkerState {
 	if t := s.durables[durable]; t != nil {
 		return t.d.ListWorkers()
 	}
@@ -34,4 +34,4 @@ func (s *Service) Workers(durable uint64) []WorkerState {
 }
 
 // Dispatched returns the durables that may have workers.
-func (s *Service) Dispatched() []uint64 { return sorted(s.durables) }
+func (s *Core) Dispatched() []uint64 { return sorted(s.durables) }

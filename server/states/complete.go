@@ -99,7 +99,7 @@ func (v *saving) hasData(ctx context.Context) error {
 	expects := v.s.starts.expects(v.t, v.scheduled) // before the look at the stores: the load may end in between
 	var revision, loaded uint64
 	stores, used := false, false
-	if err := v.t.Do(ctx, func(svc *service.Service) {
+	if err := v.t.Do(ctx, func(svc *service.Core) {
 		revision, loaded = svc.Revision(), svc.LastLoad()
 		svc.Stores(func(st store.Store) bool {
 			stores, used = true, !st.Untouched()

@@ -165,7 +165,7 @@ func (l *loading) prepare(ctx context.Context) error {
 	}
 	var suspended, empty bool
 	var fits error
-	if err := l.t.Do(ctx, func(svc *service.Service) {
+	if err := l.t.Do(ctx, func(svc *service.Core) {
 		suspended, empty = svc.Suspended(), true
 		fits = l.look(svc.Machine)
 		svc.Stores(func(st store.Store) bool {
@@ -238,7 +238,7 @@ func (l *loading) elsewhere(ctx context.Context, err error) bool {
 		return false
 	}
 	var last uint64
-	if l.t.Do(ctx, func(svc *service.Service) { last = svc.LastLoad() }) != nil {
+	if l.t.Do(ctx, func(svc *service.Core) { last = svc.LastLoad() }) != nil {
 		return false
 	}
 	l.before = last == l.load
@@ -391,7 +391,7 @@ func (l *loading) refused(r store.Result) *fault.Fault {
 // abort ends the load that is under way.
 func (l *loading) abort(ctx context.Context) error {
 	var load uint64
-	if err := l.t.Do(ctx, func(svc *service.Service) { load, _ = svc.Load() }); err != nil {
+	if err := l.t.Do(ctx, func(svc *service.Core) { load, _ = svc.Load() }); err != nil {
 		return err
 	}
 	if load == 0 {

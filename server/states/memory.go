@@ -15,7 +15,7 @@ func (v *saving) withRoom(ctx context.Context, load func() error) error {
 		return load()
 	}
 	var estimate uint64
-	err := v.t.Do(ctx, func(svc *service.Service) {
+	err := v.t.Do(ctx, func(svc *service.Core) {
 		for st := range svc.Stores {
 			estimate += st.Footprint()
 		}

@@ -38,7 +38,7 @@ func (s *States) SaveStore(ctx context.Context, t *Target, file, name string) (h
 // may have had another file, because the time in it differs.
 func (s *States) LoadStore(ctx context.Context, t *Target, file string, load uint64, lineages map[string]uint64) error {
 	var begun uint64
-	if err := t.Do(ctx, func(svc *service.Service) { begun, _ = svc.Load() }); err != nil {
+	if err := t.Do(ctx, func(svc *service.Core) { begun, _ = svc.Load() }); err != nil {
 		return err
 	}
 	if begun == load {

@@ -229,7 +229,7 @@ func (v *saving) await(ctx context.Context) error {
 func (v *saving) reach(ctx context.Context, entry uint64) error {
 	for end := time.Now().Add(appliedPatience); ; {
 		var applied uint64
-		if err := v.t.Do(ctx, func(svc *service.Service) { applied = svc.Applied() }); err != nil {
+		if err := v.t.Do(ctx, func(svc *service.Core) { applied = svc.Applied() }); err != nil {
 			return err
 		}
 		if applied >= entry {

@@ -22,7 +22,7 @@ func TestSaveLeavesAHungDisk(t *testing.T) {
 		defer cure()
 		refusal := fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "its disk hangs")
 		target := &Target{Cluster: &catalog.ClusterView{}, Hung: func() *fault.Fault { return refusal }}
-		target.Do = func(context.Context, func(*service.Service)) error {
+		target.Do = func(context.Context, func(*service.Core)) error {
 			<-cured.Done()
 			return cured.Err()
 		}

@@ -211,7 +211,7 @@ func (l *StartLoads) load(ctx context.Context, t *Target) error {
 	var revision, last uint64
 	var stores []string
 	untouched, suspended := true, false
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		revision, last, suspended = svc.Revision(), svc.LastLoad(), svc.Suspended()
 		svc.Stores(func(st store.Store) bool {
 			untouched, stores = untouched && st.Untouched(), append(stores, st.Name())

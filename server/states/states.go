@@ -88,7 +88,7 @@ type Target struct {
 	Group   *cluster.Group
 
 	// Do runs f on the loop of the group.
-	Do func(ctx context.Context, f func(*service.Service)) error
+	Do func(ctx context.Context, f func(*service.Core)) error
 	// Propose replicates a rare command and waits for its result, which may be a refusal.
 	Propose func(ctx context.Context, command []byte) (store.Result, error)
 	// AwaitQuiet waits until all deliveries of a suspended cluster are settled or taken

@@ -78,7 +78,7 @@ func (l *StartLoads) resumeStopped(ctx context.Context, t *Target) error {
 		return nil
 	}
 	same := false
-	err := t.Do(ctx, func(svc *service.Service) { same = l.s.describes(own, t.Cluster, svc.Machine) })
+	err := t.Do(ctx, func(svc *service.Core) { same = l.s.describes(own, t.Cluster, svc.Machine) })
 	if err != nil || !same || l.options.Stopping() {
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
-// Keys returns the messages of u that have a key, for [service.Service.Learn].
+// Keys returns the messages of u that have a key, for [service.Core.Learn].
 func Keys(log Log, u service.Unread) (keyed []dispatch.Keyed, err error) {
 	read := Reader{Log: log}
 	var key, names []byte

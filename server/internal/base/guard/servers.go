@@ -23,8 +23,8 @@ import (
 // of methods, so the guard refuses them to every client.
 const PeerPackage = "perdure.peer.v1."
 
-// Service is a gRPC service with its implementation.
-type Service struct {
+// GRPCService is a gRPC service with its implementation.
+type GRPCService struct {
 	Desc   *grpc.ServiceDesc
 	Server any
 }
@@ -32,7 +32,7 @@ type Service struct {
 // ClientServers returns the servers for clients. grpc-go's server takes the listener, and passes the connections that
 // share names to the lean one. creds is nil without TLS. unknown handles the calls of all other services.
 func (gd *Guard) ClientServers(
-	creds credentials.TransportCredentials, share Share, unknown grpc.StreamHandler, services []Service,
+	creds credentials.TransportCredentials, share Share, unknown grpc.StreamHandler, services []GRPCService,
 ) (*grpc.Server, *lean.Server) {
 	l := lean.NewServer(lean.ServerOptions{
 		Options: leanOptions(), Encoded: relayedFrame, MaxStreams: streaming.MaxStreams, Tap: gd.tap, Interceptor: gd.loggedStream, Unknown: unknown,
@@ -67,7 +67,7 @@ func relayedFrame(m any) (mem.BufferSlice, bool) {
 // TrustingServers returns the gRPC servers for calls whose user is known already: those that other servers relay, and
 // those of gateways. begin adds to the context of a stream, until the stream has ended. Neither limits the streams of a connection.
 func (gd *Guard) TrustingServers(
-	begin func(context.Context) (_ context.Context, end func()), unknown grpc.StreamHandler, services []Service,
+	begin func(context.Context) (_ context.Context, end func()), unknown grpc.StreamHandler, services []GRPCService,
 ) (*grpc.Server, *lean.Server) {
 	call := func(ctx context.Context, method string, handle unary) (any, error) {
 		if err := relaysOnce(ctx, method); err != nil {
@@ -99,7 +99,7 @@ const pingAfter, pingTimeout = 30 * time.Second, 10 * time.Second
 type callGuard func(ctx context.Context, method string, handle unary) (any, error)
 
 // newGRPC returns a gRPC server whose unary calls pass guard.
-func newGRPC(services []Service, guard callGuard, options ...grpc.ServerOption) *grpc.Server {
+func newGRPC(services []GRPCService, guard callGuard, options ...grpc.ServerOption) *grpc.Server {
 	g := grpc.NewServer(append(options,
 		grpc.ForceServerCodecV2(perdurepb.Codec()), experimental.BufferPool(perdurepb.Pool()),
 		grpc.MaxRecvMsgSize(streaming.MaxReceive), grpc.MaxSendMsgSize(math.MaxInt32),
@@ -115,7 +115,7 @@ func newGRPC(services []Service, guard callGuard, options ...grpc.ServerOption) 
 }
 
 // register adds services to a server, so that their unary calls pass guard.
-func register(g grpc.ServiceRegistrar, services []Service, guard callGuard) {
+func register(g grpc.ServiceRegistrar, services []GRPCService, guard callGuard) {
 	for _, service := range services {
 		// An interceptor cannot guard a unary call: gRPC reads and decodes the request before it calls one.
 		d := *service.Desc
@@ -150,7 +150,7 @@ func (m *markedStream) Context() context.Context { return m.ctx }
 
 // ServeHere serves a call that was to be relayed to this server: its client has reached this
 // server at another address than the one that it advertises.
-func (gd *Guard) ServeHere(services []Service, method string, stream grpc.ServerStream) error {
+func (gd *Guard) ServeHere(services []GRPCService, method string, stream grpc.ServerStream) error {
 	if g, ok := stream.(*guardedStream); ok {
 		stream = g.ServerStream // the call is guarded again, now under its own method
 	}

@@ -47,7 +47,7 @@ func evictBeyond(ctx context.Context, t *route.Target, keep uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, evictTime)
 	defer cancel()
 	var crowded []uint64
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		for st := range svc.Stores {
 			if st.KeysBeyond(keep) && st.Sealed() == 0 {
 				crowded = append(crowded, st.ID())

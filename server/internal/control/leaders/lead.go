@@ -158,7 +158,7 @@ func (mv *Mover) choose(ctx context.Context, server uint64, c choice) {
 // moveLead hands the leadership of a cluster from the service h to another one. It does
 // so only when that service keeps up, so publishers wait no longer than they do when a
 // server stops. The error is a fault that says why leadership stays.
-func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
+func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, to *catalog.ServiceView) error {
 	if disk, err := mv.askDisk(ctx, to.ServerID, c.Durability); err == nil && disk.Shunned {
 		return stillLeads(c, h, "the disk of server %s is slow, or was so within %v", to.ServerName, placement.ShunnedFor)
 	}
@@ -169,14 +169,14 @@ func (mv *Mover) moveLead(ctx context.Context, c *catalog.ClusterView, h *hosted
 }
 
 // stillLeads returns the fault that says why the leadership stays with h.
-func stillLeads(c *catalog.ClusterView, h *hosted.Service, format string, args ...any) error {
+func stillLeads(c *catalog.ClusterView, h *hosted.Member, format string, args ...any) error {
 	f := fault.Newf(perdurepb.Reason_REASON_CANNOT_LEAD, format, args...)
 	f.Text = "service " + h.Name + " still leads cluster " + c.Name + ": " + f.Text
 	return f
 }
 
 // awaitHeir waits until a service keeps up with h, and may take over.
-func (mv *Mover) awaitHeir(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
+func (mv *Mover) awaitHeir(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, to *catalog.ServiceView) error {
 	stays := func(format string, args ...any) error { return stillLeads(c, h, format, args...) }
 	if what := mv.Services.Occupied.Of(c.ID); what != "" {
 		return stays("the cluster is being %s; try again after that", what)
@@ -222,7 +222,7 @@ func (mv *Mover) awaitHeir(ctx context.Context, c *catalog.ClusterView, h *hoste
 }
 
 // handTo transfers leadership to a service that keeps up.
-func (mv *Mover) handTo(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, to *catalog.ServiceView) error {
+func (mv *Mover) handTo(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, to *catalog.ServiceView) error {
 	ctx, cancel := context.WithTimeout(ctx, handOverTime)
 	defer cancel()
 	if err := h.Group.HandOver(ctx, map[uint64]int{to.ReplicaID: 1}); err != nil || h.Group.Leads() {

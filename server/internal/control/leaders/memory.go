@@ -30,8 +30,8 @@ func (mv *Mover) watchMemory(ctx context.Context) {
 type estimates map[uint64][]memory.Store
 
 // renew surveys the services, and returns all their stores.
-func (e *estimates) renew(ctx context.Context, services []*hosted.Service) (all []memory.Store) {
-	found := peers.Gather(slices.Values(services), func(h *hosted.Service) ([]memory.Store, error) {
+func (e *estimates) renew(ctx context.Context, services []*hosted.Member) (all []memory.Store) {
+	found := peers.Gather(slices.Values(services), func(h *hosted.Member) ([]memory.Store, error) {
 		return survey(ctx, h, (*e)[h.Copy]), nil
 	})
 	*e = estimates{}
@@ -44,7 +44,7 @@ func (e *estimates) renew(ctx context.Context, services []*hosted.Service) (all 
 
 // survey estimates the stores of a service. It returns their last estimates if the group is busy.
 // Its turn also lets a quiet replica free its log.
-func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memory.Store {
+func survey(ctx context.Context, h *hosted.Member, last []memory.Store) []memory.Store {
 	if !h.Running() {
 		return nil
 	}
@@ -52,7 +52,7 @@ func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memor
 	defer cancel()
 	var stores []memory.Store
 	err := h.Group.Do(ctx, func(cluster.Now) {
-		for st := range h.Machine.Stores {
+		for st := range h.Core.Stores {
 			stores = append(stores, estimate(h, st))
 		}
 	})
@@ -63,14 +63,14 @@ func survey(ctx context.Context, h *hosted.Service, last []memory.Store) []memor
 }
 
 // estimate runs in a turn of the service's group.
-func estimate(h *hosted.Service, st store.Store) memory.Store {
+func estimate(h *hosted.Member, st store.Store) memory.Store {
 	s := memory.Store{ID: st.ID(), Name: st.Name(), Bytes: st.Footprint(), Keys: uint64(st.PublishKeys() + st.AutomaticKeys())}
 	s.Automatic = uint64(st.AutomaticKeys())
 	if h.Durability == realm.Memory {
 		_, content := st.Size()
 		s.Bytes += content
 	}
-	h.Machine.Durables(st.ID(), func(d store.Durable) bool {
+	h.Core.Durables(st.ID(), func(d store.Durable) bool {
 		if n := d.Pending().Len(); n > s.Pending && !d.Internal() {
 			s.Durable, s.Pending = d.Name(), n
 		}

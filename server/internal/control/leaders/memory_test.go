@@ -10,9 +10,9 @@ import (
 
 func TestEstimatesDoNotKeepAServiceInMemory(t *testing.T) {
 	var last estimates
-	h := &hosted.Service{Copy: 7}
+	h := &hosted.Member{Copy: 7}
 	ended := weak.Make(h)
-	last.renew(t.Context(), []*hosted.Service{h})
+	last.renew(t.Context(), []*hosted.Member{h})
 	// The goroutine of the survey may still be ending.
 	for range 100 {
 		if ended.Value() == nil {

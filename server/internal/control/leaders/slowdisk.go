@@ -125,7 +125,7 @@ func (mv *Mover) compareDisks(ctx context.Context, mode realm.Durability, outdon
 	if v == nil {
 		return nil
 	}
-	services := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Service) bool {
+	services := slices.DeleteFunc(slices.Clone(mv.Services.All()), func(h *hosted.Member) bool {
 		return v.ClusterByID(h.Cluster) == nil || h.Durability != mode
 	})
 	disk, core := mv.disks.of(mode), mv.coreLedOn(mode)
@@ -216,7 +216,7 @@ func resign(ctx context.Context, g leading, weights map[uint64]int) {
 }
 
 // leaveSlowDisk hands a cluster to the best service on one of the quick servers.
-func (mv *Mover) leaveSlowDisk(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, quick []uint64) {
+func (mv *Mover) leaveSlowDisk(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, quick []uint64) {
 	var candidates []*catalog.ServiceView
 	for i := range c.Services {
 		svc := &c.Services[i]

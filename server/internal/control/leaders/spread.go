@@ -37,8 +37,8 @@ const (
 func (mv *Mover) placeLeaders(ctx context.Context) {
 	tick := time.NewTicker(placeEvery)
 	defer tick.Stop()
-	returns := map[*hosted.Service]*placement.Return{}
-	unsteady := map[*hosted.Service]time.Time{}
+	returns := map[*hosted.Member]*placement.Return{}
+	unsteady := map[*hosted.Member]time.Time{}
 	var spread time.Time
 	refused := map[placement.Move]time.Time{}
 	for {
@@ -63,8 +63,8 @@ func (mv *Mover) placeLeaders(ctx context.Context) {
 
 // giveBack hands the clusters that this server leads to their preferred services, if these
 // have been up to date for long enough. returns has what was seen of them before.
-func (mv *Mover) giveBack(ctx context.Context, v *catalog.View, returns map[*hosted.Service]*placement.Return) map[*hosted.Service]*placement.Return {
-	next := map[*hosted.Service]*placement.Return{}
+func (mv *Mover) giveBack(ctx context.Context, v *catalog.View, returns map[*hosted.Member]*placement.Return) map[*hosted.Member]*placement.Return {
+	next := map[*hosted.Member]*placement.Return{}
 	var wg sync.WaitGroup
 	slots := make(chan struct{}, movesAtOnce)
 	for _, h := range mv.Services.All() {
@@ -102,7 +102,7 @@ func (mv *Mover) giveBack(ctx context.Context, v *catalog.View, returns map[*hos
 }
 
 // sight returns what the leader h knows of another service of its cluster.
-func (mv *Mover) sight(ctx context.Context, h *hosted.Service, of *catalog.ServiceView) (placement.Sight, bool) {
+func (mv *Mover) sight(ctx context.Context, h *hosted.Member, of *catalog.ServiceView) (placement.Sight, bool) {
 	ctx, cancel := context.WithTimeout(ctx, placeEvery)
 	defer cancel()
 	st, err := h.Group.Status(ctx)
@@ -146,8 +146,8 @@ func (c *chosen) of(cluster, now uint64) uint64 {
 
 // takePart records which part each service of this server plays, for the server that
 // spreads the leaders. unsteady says when each was last seen without a leader or a vote.
-func (mv *Mover) takePart(unsteady map[*hosted.Service]time.Time) map[*hosted.Service]time.Time {
-	next := map[*hosted.Service]time.Time{}
+func (mv *Mover) takePart(unsteady map[*hosted.Member]time.Time) map[*hosted.Member]time.Time {
+	next := map[*hosted.Member]time.Time{}
 	parts := make([]placement.Part, 0, len(unsteady))
 	for _, h := range mv.Services.All() {
 		if !h.Running() {
@@ -215,7 +215,7 @@ func placed(v *catalog.View) []placement.Cluster {
 	for i, c := range v.Clusters {
 		clusters[i].ID = c.ID
 		for _, svc := range c.Services {
-			clusters[i].Services = append(clusters[i].Services, placement.Service{Seat: svc.ReplicaID, Server: svc.ServerID, Weight: svc.Weight, Prefer: svc.Prefer})
+			clusters[i].Services = append(clusters[i].Services, placement.Candidate{Seat: svc.ReplicaID, Server: svc.ServerID, Weight: svc.Weight, Prefer: svc.Prefer})
 		}
 	}
 	return clusters

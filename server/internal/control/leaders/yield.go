@@ -37,7 +37,7 @@ func (mv *Mover) yieldLeads(ctx context.Context) {
 
 // yieldsTo returns the weights of the seats that should lead instead of h. It returns nil if h may lead, or
 // does not.
-func (mv *Mover) yieldsTo(h *hosted.Service) map[uint64]int {
+func (mv *Mover) yieldsTo(h *hosted.Member) map[uint64]int {
 	if !h.Leads() {
 		return nil
 	}
@@ -49,7 +49,7 @@ func (mv *Mover) yieldsTo(h *hosted.Service) map[uint64]int {
 }
 
 // yield returns when h does not lead any more. Raft brings the heir up to date before it transfers.
-func (mv *Mover) yield(ctx context.Context, h *hosted.Service) {
+func (mv *Mover) yield(ctx context.Context, h *hosted.Member) {
 	for to := mv.yieldsTo(h); to != nil; to = mv.yieldsTo(h) {
 		attempt, cancel := context.WithTimeout(ctx, handOverTime)
 		_ = h.Group.HandOver(attempt, to) // the heir may still be copying

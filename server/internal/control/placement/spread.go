@@ -8,11 +8,11 @@ import (
 // Cluster is a cluster of the realm definition.
 type Cluster struct {
 	ID       uint64
-	Services []Service
+	Services []Candidate
 }
 
-// Service is a service of a cluster.
-type Service struct {
+// Candidate is a service of a cluster.
+type Candidate struct {
 	Seat   uint64 // its place in the cluster
 	Server uint64
 	Weight int
@@ -80,7 +80,7 @@ type spreading struct {
 // led is a cluster whose leader may change.
 type led struct {
 	Move
-	heirs []Service
+	heirs []Candidate
 }
 
 func newSpreading(clusters []Cluster, reports []Report) *spreading {
@@ -106,21 +106,21 @@ func newSpreading(clusters []Cluster, reports []Report) *spreading {
 
 // leadership is who leads a cluster.
 type leadership struct {
-	from Service
+	from Candidate
 	term uint64
 }
 
 // rolesOf returns the leader of a cluster, or nil if none has reported, and the services
 // that may take over. may is false if the cluster must be left alone.
-func rolesOf(c Cluster, parts []Part) (leader *leadership, heirs []Service, may bool) {
-	at := func(seat uint64) Service {
-		if i := slices.IndexFunc(c.Services, func(s Service) bool { return s.Seat == seat }); i >= 0 {
+func rolesOf(c Cluster, parts []Part) (leader *leadership, heirs []Candidate, may bool) {
+	at := func(seat uint64) Candidate {
+		if i := slices.IndexFunc(c.Services, func(s Candidate) bool { return s.Seat == seat }); i >= 0 {
 			return c.Services[i]
 		}
-		return Service{}
+		return Candidate{}
 	}
 	var newest uint64
-	may = !slices.ContainsFunc(c.Services, func(s Service) bool { return s.Prefer })
+	may = !slices.ContainsFunc(c.Services, func(s Candidate) bool { return s.Prefer })
 	for _, p := range parts {
 		newest = max(newest, p.Term)
 		if p.Leads && (leader == nil || p.Term > leader.term) && at(p.Seat).Server != 0 {
@@ -148,7 +148,7 @@ func (s *spreading) next() (Move, bool) {
 	slices.SortStableFunc(from, func(a, b uint64) int { return s.leads[b] - s.leads[a] })
 	for _, start := range from {
 		seen := map[uint64]bool{start: true}
-		last, to := -1, Service{} // the move, as a position in movable
+		last, to := -1, Candidate{} // the move, as a position in movable
 		for queue := []uint64{start}; len(queue) > 0; queue = queue[1:] {
 			for i, l := range s.movable {
 				if l.From != queue[0] {

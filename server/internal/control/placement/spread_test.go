@@ -23,7 +23,7 @@ func newWorld(servers ...[]uint64) *world {
 	for i, list := range servers {
 		c := Cluster{ID: uint64(i + 1)}
 		for _, s := range list {
-			c.Services = append(c.Services, Service{Seat: s, Server: s, Weight: 10})
+			c.Services = append(c.Services, Candidate{Seat: s, Server: s, Weight: 10})
 		}
 		w.clusters = append(w.clusters, c)
 		w.leader[c.ID], w.term[c.ID] = list[0], 1

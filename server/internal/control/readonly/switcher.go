@@ -183,11 +183,11 @@ func (sw *Switcher) judgeRealm(ctx context.Context, g *cluster.Group, v *catalog
 }
 
 // judgeCluster has the state machine of a cluster know which stores are read-only.
-func (sw *Switcher) judgeCluster(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) (next time.Time, ok bool) {
+func (sw *Switcher) judgeCluster(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) (next time.Time, ok bool) {
 	var now time.Time
 	var have []store.ReadOnlyStore
 	if err := h.Group.Do(ctx, func(n cluster.Now) {
-		now, have = moment(n.Wall, h.Machine.AccessTime()), h.Machine.ReadOnly()
+		now, have = moment(n.Wall, h.Core.AccessTime()), h.Core.ReadOnly()
 	}); err != nil {
 		return next, false
 	}

@@ -19,14 +19,14 @@ import (
 // adopt turns durables that subscribers created into those that the definition lists
 // under the same names. It records in h which durables are still missing, and why. The
 // next pass tries those again.
-func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+func (r *Reconciler) adopt(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) {
 	var list []store.Unplaced
 	var rematched []*statepb.AdoptDurable
 	suspended, definition := false, translate.Deployment(v.Revision, c)
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		list, suspended = h.Machine.Unplaced(definition), h.Machine.Suspended()
-		if h.Machine.Revision() == v.Revision {
-			rematched = h.Machine.Rematched(definition)
+		list, suspended = h.Core.Unplaced(definition), h.Core.Suspended()
+		if h.Core.Revision() == v.Revision {
+			rematched = h.Core.Rematched(definition)
 		}
 	}); err != nil {
 		return
@@ -69,7 +69,7 @@ func (r *Reconciler) adopt(ctx context.Context, h *hosted.Service, v *catalog.Vi
 }
 
 // rematch gives a durable the matcher of the deployed definition. A cluster below level 2 has overlooked it.
-func rematch(ctx context.Context, h *hosted.Service, x *statepb.AdoptDurable) error {
+func rematch(ctx context.Context, h *hosted.Member, x *statepb.AdoptDurable) error {
 	result, err := submit.One[store.Result](ctx, h.Group, store.AppendAdoptDurable(nil, x))
 	if err == nil && result.Code != store.OK {
 		return fault.OfResult(result)

@@ -21,7 +21,7 @@ const claimTimeout = 5 * time.Second
 // findCopies divides services into those whose copy is in this directory, which it records,
 // and those without a copy, which need a claim. A service whose check fails counts as
 // found, with the error in its err.
-func (r *Reconciler) findCopies(fresh []*hosted.Service) (found, missing []*hosted.Service) {
+func (r *Reconciler) findCopies(fresh []*hosted.Member) (found, missing []*hosted.Member) {
 	var copies []uint64
 	for _, h := range fresh {
 		there, err := r.Engines.Exists(h.Durability, h.Copy)
@@ -54,7 +54,7 @@ func (r *Reconciler) findCopies(fresh []*hosted.Service) (found, missing []*host
 // replica. If a service cannot start yet, or ever, it records the reason in the
 // service. New services are claimed together: a separate claim for each would cost a
 // call, an entry, a sync and a new view of the realm on every server.
-func (r *Reconciler) claim(ctx context.Context, v *catalog.View, missing []*hosted.Service) {
+func (r *Reconciler) claim(ctx context.Context, v *catalog.View, missing []*hosted.Member) {
 	ctx, cancel := context.WithTimeout(ctx, r.claimTimeout)
 	defer cancel()
 	for some := range slices.Chunk(missing, realmnode.CommandsAtOnce) {
@@ -63,7 +63,7 @@ func (r *Reconciler) claim(ctx context.Context, v *catalog.View, missing []*host
 }
 
 // claimMissing registers copies with the realm, and makes them.
-func (r *Reconciler) claimMissing(ctx context.Context, v *catalog.View, missing []*hosted.Service) {
+func (r *Reconciler) claimMissing(ctx context.Context, v *catalog.View, missing []*hosted.Member) {
 	commands := make([][]byte, len(missing))
 	for i, h := range missing {
 		commands[i] = catalog.Claim{
@@ -81,7 +81,7 @@ func (r *Reconciler) claimMissing(ctx context.Context, v *catalog.View, missing 
 		}
 		return
 	}
-	copies := map[*hosted.Service]datadir.NewCopy{}
+	copies := map[*hosted.Member]datadir.NewCopy{}
 	for i, h := range missing {
 		if results[i].Code != catalog.OK {
 			h.Err = fmt.Errorf("%w: %s", cluster.ErrMayHaveForgotten, results[i].Detail)
@@ -97,9 +97,9 @@ func (r *Reconciler) claimMissing(ctx context.Context, v *catalog.View, missing 
 }
 
 // makeCopies makes the copies of each durability mode together, in the order of list.
-func (r *Reconciler) makeCopies(list []*hosted.Service, copies map[*hosted.Service]datadir.NewCopy) {
+func (r *Reconciler) makeCopies(list []*hosted.Member, copies map[*hosted.Member]datadir.NewCopy) {
 	for d := range datadir.Modes {
-		var mine []*hosted.Service
+		var mine []*hosted.Member
 		var wanted []datadir.NewCopy
 		for _, h := range list {
 			if c, ok := copies[h]; ok && h.Durability == d {

@@ -24,7 +24,7 @@ const deploysAtOnce = 32
 
 // deployAll proposes new definitions to the clusters that this server leads. It also
 // has saved states loaded into unused clusters, if the server was started with --load.
-func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	if v.Level < cluster.MinimumLevel {
 		return // the realm rises first
 	}
@@ -56,7 +56,7 @@ func (r *Reconciler) deployAll(ctx context.Context, v *catalog.View, list []*hos
 
 // loadSaved has a saved state loaded into a cluster that is unused and may begin with one. With standby: sync, the
 // state waits for the gate, as clients do.
-func (r *Reconciler) loadSaved(ctx context.Context, h *hosted.Service, c *catalog.ClusterView) {
+func (r *Reconciler) loadSaved(ctx context.Context, h *hosted.Member, c *catalog.ClusterView) {
 	if r.Services.WhyHeld(c) == "" {
 		r.StartLoads.Look(ctx, r.Transfer.StateTarget(c, h))
 	}
@@ -64,7 +64,7 @@ func (r *Reconciler) loadSaved(ctx context.Context, h *hosted.Service, c *catalo
 
 // deploy proposes the definition unless the service already has it. It then adopts
 // durables that subscribers created.
-func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+func (r *Reconciler) deploy(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) {
 	revision := v.Revision
 	definition := translate.Deployment(revision, c)
 	rules := translate.RuleSet(v, c)
@@ -72,9 +72,9 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 	waits := false // the definition has to wait until the cluster is resumed
 	revives := false
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		have = h.Machine.Revision()
-		revives = v.Forced() && revivesStore(h.Machine.Machine, c)
-		waits = h.Machine.Suspended() && h.Machine.Deletes(definition, rules)
+		have = h.Core.Revision()
+		revives = v.Forced() && revivesStore(h.Core.Machine, c)
+		waits = h.Core.Suspended() && h.Core.Deletes(definition, rules)
 	}); err != nil {
 		return
 	}
@@ -120,10 +120,10 @@ func (r *Reconciler) deploy(ctx context.Context, h *hosted.Service, v *catalog.V
 }
 
 // rise gives a new cluster the level of its realm, and one with old data the minimum level.
-func (r *Reconciler) rise(ctx context.Context, h *hosted.Service, v *catalog.View) error {
+func (r *Reconciler) rise(ctx context.Context, h *hosted.Member, v *catalog.View) error {
 	var have store.Level
 	var defined bool
-	if err := h.Group.Do(ctx, func(cluster.Now) { have, defined = h.Machine.Level(), h.Machine.Revision() > 0 }); err != nil {
+	if err := h.Group.Do(ctx, func(cluster.Now) { have, defined = h.Core.Level(), h.Core.Revision() > 0 }); err != nil {
 		return err
 	}
 	switch {
@@ -143,7 +143,7 @@ const yieldTime = 300 * time.Millisecond
 // yield hands the leadership of an unused cluster to the service with the first rank.
 // Otherwise the servers that start fastest would lead every cluster of a new realm. It
 // reports whether another service leads now.
-func (r *Reconciler) yield(ctx context.Context, h *hosted.Service, c *catalog.ClusterView) bool {
+func (r *Reconciler) yield(ctx context.Context, h *hosted.Member, c *catalog.ClusterView) bool {
 	first := slices.IndexFunc(c.Services, func(s catalog.ServiceView) bool { return rank(c, s.ReplicaID) == 0 })
 	preferred := c.Services[first].ReplicaID
 	if preferred == h.Seat {
@@ -164,7 +164,7 @@ func (r *Reconciler) yield(ctx context.Context, h *hosted.Service, c *catalog.Cl
 
 // beginsSuspended suspends a new cluster before it gets its stores, if a restore has defined it, or if it is a part of a suspended one.
 // It returns false if that has failed.
-func (r *Reconciler) beginsSuspended(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
+func (r *Reconciler) beginsSuspended(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) bool {
 	if c.Epoch > 0 || !realmnode.OfRestore(v, c) && !r.partOfSuspended(ctx, v, c) {
 		return true
 	}

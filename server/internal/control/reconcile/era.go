@@ -24,7 +24,7 @@ var errAbsent = fmt.Errorf("%w: it took no part in the promotion of its site, so
 
 // keepOut prevents the start of a replica that took no part in the promotion of its site. Until the cluster has
 // begun, the service only waits, so that a repeated promotion can count its copy.
-func keepOut(h *hosted.Service, c *catalog.ClusterView) {
+func keepOut(h *hosted.Member, c *catalog.ClusterView) {
 	switch {
 	case !slices.Contains(c.Absent, h.Seat) || cluster.AssignedIn(h.Replica, c.Epoch) || h.Err != nil || h.Waiting != "":
 	case c.Beginning != nil:
@@ -35,7 +35,7 @@ func keepOut(h *hosted.Service, c *catalog.ClusterView) {
 }
 
 // enterEra prepares a stopped log for the era of its cluster. The source gets the beginning.
-func (r *Reconciler) enterEra(h *hosted.Service, c *catalog.ClusterView, log *raftlog.Log) error {
+func (r *Reconciler) enterEra(h *hosted.Member, c *catalog.ClusterView, log *raftlog.Log) error {
 	ctx, cancel := context.WithTimeout(context.Background(), submit.Timeout)
 	defer cancel()
 	switch {
@@ -52,14 +52,14 @@ func (r *Reconciler) enterEra(h *hosted.Service, c *catalog.ClusterView, log *ra
 }
 
 // isSource reports whether the log of a service is to begin the era of its cluster.
-func isSource(h *hosted.Service, c *catalog.ClusterView) bool {
+func isSource(h *hosted.Member, c *catalog.ClusterView) bool {
 	b := c.Beginning
 	return b != nil && b.Source == h.Seat && slices.Contains(b.Kept, catalog.Kept{Seat: h.Seat, Replica: h.Replica})
 }
 
 // beginsFenced begins the era with a source that may have forgotten something, and reports whether its fence has ended.
 // Its promises were those of earlier eras. A log that has entered this era stays fenced: it may have forgotten newer ones.
-func (r *Reconciler) beginsFenced(h *hosted.Service, c *catalog.ClusterView, log *raftlog.Log) bool {
+func (r *Reconciler) beginsFenced(h *hosted.Member, c *catalog.ClusterView, log *raftlog.Log) bool {
 	hard, _, err := log.InitialState()
 	term, last, _ := r.Engines.Position(h.Durability, h.Copy)
 	if err != nil || last == 0 || !isSource(h, c) || cluster.EraOf(max(term, hard.GetTerm())) >= c.Era {

@@ -28,7 +28,7 @@ const tokenLead = time.Minute
 // proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork. After a
 // promotion each one is: the old site may have used a store that this log has not defined yet. So is one that
 // revives a store.
-func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, command []byte, first, revives bool) (_ store.Result, err error) {
+func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, command []byte, first, revives bool) (_ store.Result, err error) {
 	if first && c.Epoch > 0 || c.InPlace || revives {
 		if command, err = r.withFork(ctx, c, h, command); err != nil {
 			return store.Result{}, err
@@ -47,7 +47,7 @@ func revivesStore(m *store.Machine, c *catalog.ClusterView) bool {
 }
 
 // withFork puts a definition into a fork. After an error the leader tries again.
-func (r *Reconciler) withFork(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, definition []byte) ([]byte, error) {
+func (r *Reconciler) withFork(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, definition []byte) ([]byte, error) {
 	logger := r.Process.Logger.With("cluster", c.Name, "epoch", c.Epoch)
 	fork := &statepb.Fork{Definition: definition}
 	for i := range c.Stores {

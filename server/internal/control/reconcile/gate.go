@@ -11,7 +11,7 @@ import (
 
 // tellGates tells the running replicas which gates their groups shall have. That includes clusters
 // without sites, because a log may still have a gate from before.
-func tellGates(v *catalog.View, list []*hosted.Service) {
+func tellGates(v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		if !h.Running() {
 			continue
@@ -27,6 +27,6 @@ func tellGates(v *catalog.View, list []*hosted.Service) {
 
 // withoutHeld leaves out the services whose gates hold. A pass must not wait for their proposals, or
 // the next one would bring a release late.
-func withoutHeld(list []*hosted.Service) []*hosted.Service {
-	return slices.DeleteFunc(slices.Clone(list), (*hosted.Service).Held)
+func withoutHeld(list []*hosted.Member) []*hosted.Member {
+	return slices.DeleteFunc(slices.Clone(list), (*hosted.Member).Held)
 }

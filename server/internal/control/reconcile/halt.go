@@ -28,7 +28,7 @@ func (r *Reconciler) stopSites() {
 }
 
 // stopped reports whether the replica of a service has run, and has stopped.
-func stopped(h *hosted.Service) bool {
+func stopped(h *hosted.Member) bool {
 	if h.Group == nil {
 		return false
 	}

@@ -9,7 +9,7 @@ import (
 )
 
 // spaceOf returns [cluster.Options.Space] for a service: the room on its disk, or less while memory is short.
-func (r *Reconciler) spaceOf(h *hosted.Service, log *raftlog.Log) func() cluster.Space {
+func (r *Reconciler) spaceOf(h *hosted.Member, log *raftlog.Log) func() cluster.Space {
 	if h.Durability != realm.Memory {
 		return log.Space
 	}
@@ -22,7 +22,7 @@ func (r *Reconciler) spaceOf(h *hosted.Service, log *raftlog.Log) func() cluster
 }
 
 // logDivisor returns [cluster.Options.LogDivisor] for a service.
-func (r *Reconciler) logDivisor(h *hosted.Service) int {
+func (r *Reconciler) logDivisor(h *hosted.Member) int {
 	if h.Durability != realm.Memory {
 		return 0
 	}

@@ -103,7 +103,7 @@ func (r *Reconciler) Run(ctx context.Context) {
 
 // wanted returns the services that a view gives this server. It stops those that must start
 // anew. fresh has copies of those that do not run; no other goroutine sees these yet.
-func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
+func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Member) {
 	for i := range v.Clusters {
 		c := &v.Clusters[i]
 		for _, s := range c.All() {
@@ -141,7 +141,7 @@ func (r *Reconciler) wanted(v *catalog.View) (list, fresh []*hosted.Service) {
 }
 
 // startServices makes the table match a view, and starts what can start. It returns the services.
-func (r *Reconciler) startServices(ctx context.Context, v *catalog.View) []*hosted.Service {
+func (r *Reconciler) startServices(ctx context.Context, v *catalog.View) []*hosted.Member {
 	list, fresh := r.wanted(v)
 	places := make(map[[2]uint64]int, len(list)) // cluster, replica -> position in list
 	for i, h := range list {
@@ -155,7 +155,7 @@ func (r *Reconciler) startServices(ctx context.Context, v *catalog.View) []*host
 	r.Services.Set(list)
 	r.Engines.SetSyncInterval(syncInterval(v, list))
 	started := slices.Clone(list)
-	startAll := func(some []*hosted.Service) {
+	startAll := func(some []*hosted.Member) {
 		r.starting.Lock()
 		defer r.starting.Unlock()
 		for i, h := range some {
@@ -191,7 +191,7 @@ func replicaTimes(t realm.Tuning) [3]time.Duration {
 
 // syncInterval returns the shortest interval that an async cluster on this server asks
 // for, or the default.
-func syncInterval(v *catalog.View, list []*hosted.Service) time.Duration {
+func syncInterval(v *catalog.View, list []*hosted.Member) time.Duration {
 	shortest := time.Duration(0)
 	for _, h := range list {
 		if c := v.ClusterByID(h.Cluster); h.Durability == realm.Async && (shortest == 0 || c.Tuning.SyncInterval < shortest) {
@@ -206,12 +206,12 @@ func syncInterval(v *catalog.View, list []*hosted.Service) time.Duration {
 
 // replace returns a new service to start. It stops the old one, which runs with
 // outdated times or in an earlier epoch, or has failed.
-func (r *Reconciler) replace(old *hosted.Service, c *catalog.ClusterView, s *catalog.ServiceView) *hosted.Service {
+func (r *Reconciler) replace(old *hosted.Member, c *catalog.ClusterView, s *catalog.ServiceView) *hosted.Member {
 	h := hosted.NewService(c, s, r.Seats.Replica(c.ID, s.ReplicaID))
 	if old != nil && old.Group != nil {
 		if err := old.Group.Close(); err != nil && !gaveUp(old) {
 			h.Err = err // a failed replica is not restarted automatically
-			h.Group, h.Machine, h.Log = old.Group, old.Machine, old.Log
+			h.Group, h.Core, h.Log = old.Group, old.Core, old.Log
 		}
 	}
 	return h
@@ -220,7 +220,7 @@ func (r *Reconciler) replace(old *hosted.Service, c *catalog.ClusterView, s *cat
 // drop stops a service that the realm does not have any more, and retires its copy. Ids are
 // never reused, so no service can need the copy again. If the cluster has begun a later epoch,
 // the copy stays for now: package repair removes it.
-func (r *Reconciler) drop(v *catalog.View, h *hosted.Service) {
+func (r *Reconciler) drop(v *catalog.View, h *hosted.Member) {
 	if h.Group != nil {
 		if err := h.Group.Close(); err != nil {
 			r.Process.Logger.Warn("stopped", "cluster", h.Known.Name, "service", h.Name, "err", err)
@@ -234,7 +234,7 @@ func (r *Reconciler) drop(v *catalog.View, h *hosted.Service) {
 
 // start starts a claimed service, as far as that is possible now. No other goroutine
 // sees h yet.
-func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
+func (r *Reconciler) start(h *hosted.Member, c *catalog.ClusterView) {
 	keepOut(h, c)
 	for _, s := range c.Services {
 		if h.Err == nil && h.Waiting == "" && c.Resizing == 0 && !c.InPlace && (s.ServerID == 0 || !s.Claimed) {
@@ -258,7 +258,7 @@ func (r *Reconciler) start(h *hosted.Service, c *catalog.ClusterView) {
 }
 
 // open starts the replica.
-func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
+func (r *Reconciler) open(h *hosted.Member, c *catalog.ClusterView) error {
 	log, err := r.Engines.Open(h.Durability, h.Copy)
 	if err == nil {
 		err = r.enterEra(h, c, log)
@@ -308,7 +308,7 @@ func (r *Reconciler) open(h *hosted.Service, c *catalog.ClusterView) error {
 	if err != nil {
 		return err
 	}
-	h.Group, h.Machine, h.Log, h.Publishing = g, svc, log, new(histogram.Histogram)
+	h.Group, h.Core, h.Log, h.Publishing = g, svc, log, new(histogram.Histogram)
 	tellSite(h, c)
 	r.Process.Logger.Info("service started", "cluster", c.Name, "service", h.Name, "durability", h.Durability.String())
 	return nil
@@ -332,4 +332,4 @@ func rank(c *catalog.ClusterView, replica uint64) int {
 }
 
 // gaveUp reports whether the replica still runs, or has failed, and must not run again.
-func gaveUp(h *hosted.Service) bool { return h.Group != nil && h.Log.MayHaveForgotten() != nil }
+func gaveUp(h *hosted.Member) bool { return h.Group != nil && h.Log.MayHaveForgotten() != nil }

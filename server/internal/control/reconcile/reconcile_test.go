@@ -134,7 +134,7 @@ func TestClaimsOfAPassHaveOneDeadline(t *testing.T) {
 	v := viewOf(t, 1, 0)
 	synctest.Test(t, func(t *testing.T) {
 		c := &v.Clusters[0]
-		missing := slices.Repeat([]*hosted.Service{{Cluster: c.ID, Seat: c.Services[0].ReplicaID}}, 3*realmnode.CommandsAtOnce)
+		missing := slices.Repeat([]*hosted.Member{{Cluster: c.ID, Seat: c.Services[0].ReplicaID}}, 3*realmnode.CommandsAtOnce)
 		began := time.Now()
 		newUnled(t).claim(t.Context(), v, missing)
 		if took := time.Since(began); took != claimTimeout {
@@ -155,7 +155,7 @@ func TestPassDuringAReadmission(t *testing.T) {
 	seat := c.Services[0].ReplicaID
 	lost := r.replace(nil, c, &c.Services[0])
 	lost.Err = repair.ErrLate
-	r.Services.Set([]*hosted.Service{lost})
+	r.Services.Set([]*hosted.Member{lost})
 	if !r.Repair.Readmitting.Begin([2]uint64{c.ID, seat}) {
 		t.Fatal("the seat is busy")
 	}

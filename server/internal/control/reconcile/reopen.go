@@ -32,7 +32,7 @@ type closed struct {
 func (r *Reconciler) reopenStores(ctx context.Context) {
 	ticker := time.NewTicker(hosted.PassEvery)
 	defer ticker.Stop()
-	var seen map[*hosted.Service]closed
+	var seen map[*hosted.Member]closed
 	for {
 		v, changed := r.Realm.Watch()
 		if v != nil && v.Level >= catalog.LevelClose {
@@ -48,8 +48,8 @@ func (r *Reconciler) reopenStores(ctx context.Context) {
 }
 
 // reopenAll returns the closures that it has found. before is its last result.
-func (r *Reconciler) reopenAll(ctx context.Context, v *catalog.View, before map[*hosted.Service]closed) map[*hosted.Service]closed {
-	seen := map[*hosted.Service]closed{}
+func (r *Reconciler) reopenAll(ctx context.Context, v *catalog.View, before map[*hosted.Member]closed) map[*hosted.Member]closed {
+	seen := map[*hosted.Member]closed{}
 	for i := range v.Clusters {
 		for _, h := range r.Services.Of(v.Clusters[i].ID) {
 			if !h.Leads() {
@@ -64,14 +64,14 @@ func (r *Reconciler) reopenAll(ctx context.Context, v *catalog.View, before map[
 }
 
 // reopen takes the next step to end the closure of a cluster, and reports whether it has one. After a failure, the next pass tries again.
-func (r *Reconciler) reopen(ctx context.Context, v *catalog.View, h *hosted.Service, c closed) (closed, bool) {
+func (r *Reconciler) reopen(ctx context.Context, v *catalog.View, h *hosted.Member, c closed) (closed, bool) {
 	ctx, cancel := context.WithTimeout(ctx, reopenTimeout)
 	defer cancel()
 	var state store.RealmState
 	var some, deployed bool
 	err := h.Group.Do(ctx, func(cluster.Now) {
-		state, some = h.Machine.Closed()
-		deployed = h.Machine.Revision() >= v.Revision
+		state, some = h.Core.Closed()
+		deployed = h.Core.Revision() >= v.Revision
 	})
 	if err != nil || !some {
 		return closed{}, false

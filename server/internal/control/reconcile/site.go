@@ -8,7 +8,7 @@ import (
 )
 
 // tellSite tells a running replica which seats stand by, and how much log it keeps for them.
-func tellSite(h *hosted.Service, c *catalog.ClusterView) {
+func tellSite(h *hosted.Member, c *catalog.ClusterView) {
 	site := cluster.Site{Log: uint64(c.StandbyLog), Sync: c.Standby == realm.StandbySync, Tight: h.Log.Tight, Size: h.Log.Size}
 	for _, s := range c.Standbys() {
 		site.Seats = append(site.Seats, s.ReplicaID)

@@ -13,7 +13,7 @@ import (
 // floorTokens gives a definition the realm's floor of tokens, if a site was ever promoted. Above that floor, tokens
 // count on by one and do not follow the clock. So the clock is added here: a cluster that is new, formed again or
 // restored then continues above all tokens that a lost log has given.
-func floorTokens(ctx context.Context, h *hosted.Service, v *catalog.View, definition *statepb.Deploy) error {
+func floorTokens(ctx context.Context, h *hosted.Member, v *catalog.View, definition *statepb.Deploy) error {
 	if v.TokenFloor() == 0 {
 		return nil
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // NoteUnstarted makes an event of a service that does not start.
-func (rp *Repairer) NoteUnstarted(h *hosted.Service, cluster string) {
+func (rp *Repairer) NoteUnstarted(h *hosted.Member, cluster string) {
 	if !h.Lost() {
 		rp.Process.Events.Add(eventlog.ServiceFailed, cluster, "service %s of cluster %s does not start: %s", h.Name, cluster, fault.Plain(h.Err))
 	} else if _, known := rp.reportedFenced.LoadOrStore([2]uint64{h.Cluster, h.Seat}, true); !known {
@@ -16,7 +16,7 @@ func (rp *Repairer) NoteUnstarted(h *hosted.Service, cluster string) {
 }
 
 // noteRejoined makes an event of a service that was fenced and takes part again.
-func (rp *Repairer) noteRejoined(h *hosted.Service, cluster string) {
+func (rp *Repairer) noteRejoined(h *hosted.Member, cluster string) {
 	if _, was := rp.reportedFenced.LoadAndDelete([2]uint64{h.Cluster, h.Seat}); was {
 		rp.Process.Events.Add(eventlog.ServiceJoined, cluster, "service %s of cluster %s has caught up, and votes again", h.Name, cluster)
 	}

@@ -55,7 +55,7 @@ func seatsOf(c *catalog.ClusterView) lostquorum.Cluster {
 // leaveStranded ends the stranded replica of a service for good if its cluster can have no
 // leader without such replicas. Then the service counts as lost, and the cluster can be formed
 // again. A replica may always end: what it has stays in its log.
-func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) {
+func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h *hosted.Member) {
 	members := rp.settledMembers(ctx, c)
 	if !lostquorum.OnlyStranded(seatsOf(c), members) {
 		return
@@ -67,7 +67,7 @@ func (rp *Repairer) leaveStranded(ctx context.Context, c *catalog.ClusterView, h
 
 // formAgain has a cluster formed again if that is necessary and may happen without an
 // operator. It returns what a lost service waits for, and whether it cannot return without an operator.
-func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (why string, operator bool) {
+func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Member) (why string, operator bool) {
 	members := rp.settledMembers(ctx, c)
 	o := lostquorum.Assess(seatsOf(c), members)
 	switch {

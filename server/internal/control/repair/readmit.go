@@ -28,7 +28,7 @@ import (
 //
 // Only a pass of the reconciler makes a seat busy, and passes leave a lost service alone while
 // its seat is busy. So a pass never sees a seat whose copies are half replaced.
-func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
 		if !h.Lost() && !unheard(h) || !rp.Readmitting.Begin([2]uint64{h.Cluster, h.Seat}) {
@@ -54,7 +54,7 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 }
 
 // readmit asks for a new replica for a lost service. It reports whether the next pass is due.
-func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Service) (again bool) {
+func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Member) (again bool) {
 	if why := rp.supersede(h); why != "" {
 		h.Needs.Store(&hosted.Need{Text: why})
 		return false
@@ -89,7 +89,7 @@ func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.Clu
 // leaveRetired ends the replica of a service if the group has replaced it, and reports whether it
 // did. The service then asks for another one. A leader replaces a replica that runs if it gets an
 // earlier request of the same server late. Nobody tells that replica: it only hears no leader.
-func (rp *Repairer) leaveRetired(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) bool {
+func (rp *Repairer) leaveRetired(ctx context.Context, c *catalog.ClusterView, h *hosted.Member) bool {
 	if !c.Stays(h.Seat) || !rp.isRetired(ctx, c, h.Replica) {
 		return false
 	}
@@ -118,7 +118,7 @@ func (rp *Repairer) isRetired(ctx context.Context, c *catalog.ClusterView, repli
 
 // onRetired answers a server whose replica hears no leader.
 func (rp *Repairer) onRetired(ctx context.Context, m retirement) (bool, error) {
-	return slices.ContainsFunc(rp.Services.Of(m.Cluster), func(h *hosted.Service) bool { return h.Running() && h.Group.Retired(ctx, m.Replica) }), nil
+	return slices.ContainsFunc(rp.Services.Of(m.Cluster), func(h *hosted.Member) bool { return h.Running() && h.Group.Retired(ctx, m.Replica) }), nil
 }
 
 // confirmRejoin finds out whether the others count on the replicas that have taken over a seat
@@ -126,7 +126,7 @@ func (rp *Repairer) onRetired(ctx context.Context, m retirement) (bool, error) {
 // fails before the last replica has applied the new one, the group may find no leader. So
 // this server is not ready before that: whoever restarts servers in turn waits for it. A
 // server that does not answer is not waited for.
-func (rp *Repairer) confirmRejoin(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) confirmRejoin(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		if h.Replica == h.Seat || h.Settled.Load() || !h.Running() || !slices.Contains(h.Group.Voters(), h.Replica) {
 			continue
@@ -145,7 +145,7 @@ func (rp *Repairer) confirmRejoin(ctx context.Context, v *catalog.View, list []*
 }
 
 // newReplica makes the copy of a replica that takes over the seat of a service.
-func (rp *Repairer) newReplica(h *hosted.Service, c *catalog.ClusterView, got realmnode.Readmitted) error {
+func (rp *Repairer) newReplica(h *hosted.Member, c *catalog.ClusterView, got realmnode.Readmitted) error {
 	if err := rp.Engines.Free(h.Durability, datadir.CopyID(c.ID, got.Replica)); err != nil {
 		return err
 	}
@@ -226,9 +226,9 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 
 // admitter returns the service on this server that can give a seat a new replica. That is the leader, also while
 // its gate holds its first entry back.
-func (rp *Repairer) admitter(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Service, error) {
+func (rp *Repairer) admitter(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Member, error) {
 	here := rp.Services.Of(c.ID)
-	i := slices.IndexFunc(here, func(h *hosted.Service) bool { return h.Leads() || h.Held() })
+	i := slices.IndexFunc(here, func(h *hosted.Member) bool { return h.Leads() || h.Held() })
 	if i < 0 {
 		return nil, fmt.Errorf("server %s does not lead cluster %s", rp.Process.Name, c.Name)
 	}
@@ -249,7 +249,7 @@ const (
 
 // unheard reports whether the service has a replica that took over its seat, and that knows no
 // leader.
-func unheard(h *hosted.Service) bool {
+func unheard(h *hosted.Member) bool {
 	if h.Replica == h.Seat || !h.Running() {
 		return false
 	}

@@ -63,7 +63,7 @@ func New(o Options) *Repairer {
 }
 
 // Pass does the repairs that are due for the services of a view. Only the reconciler calls it, once in each pass.
-func (rp *Repairer) Pass(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) Pass(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	rp.readmitAll(ctx, v, list)
 	rp.confirmRejoin(ctx, v, list)
 	rp.resize(ctx, v, list)

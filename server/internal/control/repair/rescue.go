@@ -175,7 +175,7 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 	}
 	defer rp.saving.End(c.ID)
 	saved := rescued{StateHash: c.StateHash, Suspended: c.Suspended}
-	err = rp.aloneFor(ctx, c, h, m, func(h *hosted.Service) error {
+	err = rp.aloneFor(ctx, c, h, m, func(h *hosted.Member) error {
 		// If the present epoch has not loaded its state yet, the next one begins with that.
 		began, err := began(ctx, c, h)
 		if err != nil || !began {
@@ -183,8 +183,8 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 		}
 		stores := 0
 		if err := h.Group.Do(ctx, func(cluster.Now) {
-			stores, saved.Suspended = len(h.Machine.Stats()), h.Machine.Suspended()
-			saved.Unloaded = c.Epoch > 0 && h.Machine.LastLoad() == 0 && h.Log.Shortened()
+			stores, saved.Suspended = len(h.Core.Stats()), h.Core.Suspended()
+			saved.Unloaded = c.Epoch > 0 && h.Core.LastLoad() == 0 && h.Log.Shortened()
 		}); err != nil || stores == 0 { // without stores there is nothing to save
 			return err
 		}
@@ -205,12 +205,12 @@ func (rp *Repairer) onRescue(ctx context.Context, m rescue) (rescued, error) {
 
 // alone calls f with a service that does not run otherwise. It has applied all entries of its
 // log.
-func (rp *Repairer) alone(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, f func(*hosted.Service) error) error {
+func (rp *Repairer) alone(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, f func(*hosted.Member) error) error {
 	return rp.aloneFor(ctx, c, h, rescue{}, f)
 }
 
 // aloneFor is alone for a request that may doubt the end of the log.
-func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, m rescue, f func(*hosted.Service) error) error {
+func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, m rescue, f func(*hosted.Member) error) error {
 	log, err := rp.Engines.Log(h.Durability, h.Copy)
 	if err != nil {
 		return err
@@ -219,7 +219,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 		return err
 	}
 	svc := service.New()
-	machine := &doubting{Service: svc, cluster: c, cut: m.Cut, place: rp.Finder.TargetOf(c, h).Place()}
+	machine := &doubting{Core: svc, cluster: c, cut: m.Cut, place: rp.Finder.TargetOf(c, h).Place()}
 	if m.Doubt {
 		if machine.entries, err = doubtful(c, m.Seat, log, m.Held); err != nil {
 			return err
@@ -248,7 +248,7 @@ func (rp *Repairer) aloneFor(ctx context.Context, c *catalog.ClusterView, h *hos
 		return err
 	}
 	alone := *h
-	alone.Group, alone.Machine, alone.Log, alone.Progress = g, svc, log, new(hosted.Progress)
+	alone.Group, alone.Core, alone.Log, alone.Progress = g, svc, log, new(hosted.Progress)
 	return f(&alone)
 }
 
@@ -301,7 +301,7 @@ func (rp *Repairer) SaveBehind(c *catalog.ClusterView, service string, log *raft
 
 // retireReplica ends the replica of a service for good, and returns the service. If its cluster gets a
 // leader after all, the service returns with a new replica.
-func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Service, error) {
+func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, seat uint64) (*hosted.Member, error) {
 	ctx, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
 	defer cancel()
 	for {
@@ -326,7 +326,7 @@ func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, s
 
 // removeOldCopies deletes the copies from earlier epochs of a cluster, once the cluster has the
 // content with which its present epoch begins. Copies of earlier eras belong to retireForsaken.
-func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
 		if c.Epoch == 0 {
@@ -447,8 +447,8 @@ func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog
 		return err
 	}
 	var stores []store.StoreStats
-	if err := rp.alone(ctx, c, &old, func(h *hosted.Service) error {
-		if err := h.Group.Do(ctx, func(cluster.Now) { stores = h.Machine.Stats() }); err != nil {
+	if err := rp.alone(ctx, c, &old, func(h *hosted.Member) error {
+		if err := h.Group.Do(ctx, func(cluster.Now) { stores = h.Core.Stats() }); err != nil {
 			return err
 		}
 		t := rp.Transfer.StateTarget(c, h)
@@ -469,7 +469,7 @@ func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog
 // recordEpochStart records in the realm that a cluster has the state with which its epoch begins. From
 // then on its next leaders need not look for that state, and the copies from earlier epochs
 // are not needed any more. A cluster that begins in place has its state as soon as it has a leader.
-func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
 		if c.StateHash == "" && c.Beginning == nil || !h.Leads() {
@@ -477,7 +477,7 @@ func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list 
 		}
 		has, err := began(ctx, c, h)
 		if err == nil && !has { // a cluster without stores loads nothing, and only sets the state aside
-			err = h.Group.Do(ctx, func(cluster.Now) { has = len(h.Machine.Totals()) == 0 })
+			err = h.Group.Do(ctx, func(cluster.Now) { has = len(h.Core.Totals()) == 0 })
 			has = has && rp.StartLoads.Refuses(c) == nil
 		}
 		if err != nil || !has || c.StateHash != "" && h.Suspended.Load() && !c.Suspended {
@@ -492,7 +492,7 @@ func (rp *Repairer) recordEpochStart(ctx context.Context, v *catalog.View, list 
 
 // began reports whether a cluster has the content with which its epoch begins, as far as
 // the service h has applied it.
-func began(ctx context.Context, c *catalog.ClusterView, h *hosted.Service) (loaded bool, err error) {
-	err = h.Group.Do(ctx, func(cluster.Now) { loaded = c.StateHash == "" || h.Machine.LastLoad() != 0 })
+func began(ctx context.Context, c *catalog.ClusterView, h *hosted.Member) (loaded bool, err error) {
+	err = h.Group.Do(ctx, func(cluster.Now) { loaded = c.StateHash == "" || h.Core.LastLoad() != 0 })
 	return loaded, err
 }

@@ -36,7 +36,7 @@ func (lateError) Error() string { return "the service has no data yet" }
 func (lateError) Is(target error) bool { return target == cluster.ErrMayHaveForgotten }
 
 // resize tells the groups which services they shall have, and the realm when they have them.
-func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	answers := rp.tellSwitches(ctx, v, list)
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
@@ -84,14 +84,14 @@ func (rp *Repairer) resize(ctx context.Context, v *catalog.View, list []*hosted.
 }
 
 // tell tells the group of a service which seats it shall have.
-func tell(h *hosted.Service, c *catalog.ClusterView) {
+func tell(h *hosted.Member, c *catalog.ClusterView) {
 	h.Group.SetMembers(hosted.Members(c), c.Resizing, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
 	h.Resizing.Store(c.Resizing)
 }
 
 // retell tells the group of a service the seats with which a resize has ended. A later definition may have undone
 // the one that the service knows. The log need not say so, and the replica would pursue that one when it leads.
-func retell(h *hosted.Service, c *catalog.ClusterView) {
+func retell(h *hosted.Member, c *catalog.ClusterView) {
 	if told := h.Resizing.Load(); told != 0 && h.Running() {
 		h.Group.SetMembers(hosted.Members(c), told, catalog.Seats(c.Services), catalog.Seats(c.Readers)...)
 		h.Resizing.Store(0)
@@ -100,7 +100,7 @@ func retell(h *hosted.Service, c *catalog.ClusterView) {
 
 // resized reports whether the realm may record that a cluster has its new services. h leads the cluster, and st is
 // its status.
-func (rp *Repairer) resized(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, st *cluster.Status) bool {
+func (rp *Repairer) resized(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, st *cluster.Status) bool {
 	if c.Switching {
 		return rp.switched(ctx, c, h, st)
 	}
@@ -151,7 +151,7 @@ func hasCopy(st *cluster.Status, seat cluster.Seat) bool {
 // copying returns an error while another new service than the one in this seat copies the data
 // of a cluster. h leads the cluster. New services get their copies one after the other, so that
 // the leader and the network have the load of one.
-func (rp *Repairer) copying(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, seat uint64) error {
+func (rp *Repairer) copying(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, seat uint64) error {
 	st, err := h.Group.Status(ctx)
 	if err != nil {
 		return err

@@ -31,11 +31,11 @@ type leftover struct {
 	service    string
 	durability realm.Durability
 	copy       uint64
-	successor  *hosted.Service // the same service in the present epoch, if the copy is from an earlier one
+	successor  *hosted.Member // the same service in the present epoch, if the copy is from an earlier one
 }
 
 // RetireService deletes the copy of a service that the realm does not have any more.
-func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Service) {
+func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Member) {
 	rp.retire(v, leftover{cluster: h.Known, service: h.Name, durability: h.Durability, copy: h.Copy})
 }
 
@@ -170,7 +170,7 @@ func (rp *Repairer) saveIfLost(ctx context.Context, v *catalog.View, l leftover)
 }
 
 // hasLost reports whether a stopped service has messages, and a revision that the realm has lost.
-func (rp *Repairer) hasLost(ctx context.Context, v *catalog.View, cluster uint64, svc *service.Service) (bool, error) {
+func (rp *Repairer) hasLost(ctx context.Context, v *catalog.View, cluster uint64, svc *service.Core) (bool, error) {
 	if !slices.ContainsFunc(svc.Stats(), func(st store.StoreStats) bool { return st.Messages > 0 }) {
 		return false, nil
 	}
@@ -186,7 +186,7 @@ func (rp *Repairer) hasLost(ctx context.Context, v *catalog.View, cluster uint64
 }
 
 // setAside saves stores of a service that has applied a lost revision. Without names, it saves all.
-func (rp *Repairer) setAside(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, revision uint64, stores []string) error {
+func (rp *Repairer) setAside(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, revision uint64, stores []string) error {
 	id := fmt.Sprintf("%08x", crc32.ChecksumIEEE(fmt.Append(nil, h.Copy, h.Replica, revision, stores)))
 	file, err := rp.States.SetAside(ctx, rp.Transfer.StateTarget(c, h), id, stores)
 	if err == nil {
@@ -225,7 +225,7 @@ func mayDiscard(defined *catalog.StoreView, st *store.StoreStats) bool {
 
 // SavesFirst reports whether a definition must wait, because the cluster has a lost revision and
 // its messages are not set aside yet. h leads the cluster, and has applied the revision have.
-func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView, have uint64) bool {
+func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView, have uint64) bool {
 	if have == 0 || have+1 == v.Revision || !v.Forced() {
 		return false
 	}
@@ -236,8 +236,8 @@ func (rp *Repairer) SavesFirst(ctx context.Context, h *hosted.Service, v *catalo
 	var stores []store.StoreStats
 	linked := map[uint64]bool{}
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		stores = h.Machine.Stats()
-		h.Machine.Outlets(0, func(o store.Outlet) bool {
+		stores = h.Core.Stats()
+		h.Core.Outlets(0, func(o store.Outlet) bool {
 			linked[o.Store()] = linked[o.Store()] || o.Pending().Len() > 0
 			return true
 		})

@@ -26,7 +26,7 @@ func (rp *Repairer) EndStandby(ctx context.Context, c *catalog.ClusterView, seat
 
 // supersede prepares the request of a lost service for a new replica, or says why it must wait. A leader excuses a standby
 // that asks, so its ended log does not count as whole any more.
-func (rp *Repairer) supersede(h *hosted.Service) string {
+func (rp *Repairer) supersede(h *hosted.Member) string {
 	if why := rp.awaitsPromotion(h); why != "" {
 		return why
 	}
@@ -39,7 +39,7 @@ func (rp *Repairer) supersede(h *hosted.Service) string {
 }
 
 // awaitsPromotion says why a service that EndStandby has ended may not get a new replica, or returns "".
-func (rp *Repairer) awaitsPromotion(h *hosted.Service) string {
+func (rp *Repairer) awaitsPromotion(h *hosted.Member) string {
 	c := rp.Realm.View().ClusterByID(h.Cluster)
 	if c == nil || !c.Switching || !c.Votes(h.Seat) {
 		return ""

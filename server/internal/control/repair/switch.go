@@ -24,9 +24,9 @@ import (
 
 // tellSwitches tells the groups their seats, as far as they may switch now. It returns the answers about the
 // clusters for which it had to ask.
-func (rp *Repairer) tellSwitches(ctx context.Context, v *catalog.View, list []*hosted.Service) map[uint64]hosted.Answers {
+func (rp *Repairer) tellSwitches(ctx context.Context, v *catalog.View, list []*hosted.Member) map[uint64]hosted.Answers {
 	var asked []*catalog.ClusterView
-	var untold []*hosted.Service
+	var untold []*hosted.Member
 	for _, h := range list {
 		c := v.ClusterByID(h.Cluster)
 		if !c.Switching || !h.Running() || h.Resizing.Load() == c.Resizing {
@@ -80,7 +80,7 @@ func unsaved(c *catalog.ClusterView, answers hosted.Answers) string {
 }
 
 // awaitSaved lets the reconciler ask again about a switch that a service may not tell its group yet.
-func (rp *Repairer) awaitSaved(h *hosted.Service, c *catalog.ClusterView, answers hosted.Answers) {
+func (rp *Repairer) awaitSaved(h *hosted.Member, c *catalog.ClusterView, answers hosted.Answers) {
 	if h.Group.Leads() {
 		h.Stall.Note(time.Now(), fmt.Sprint(c.Resizing), unsaved(c, answers))
 	} else {
@@ -96,7 +96,7 @@ func (rp *Repairer) awaitSaved(h *hosted.Service, c *catalog.ClusterView, answer
 
 // switched reports whether the votes of a cluster are in its active site for good. h leads the cluster, and st is
 // its status.
-func (rp *Repairer) switched(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, st *cluster.Status) bool {
+func (rp *Repairer) switched(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, st *cluster.Status) bool {
 	if !h.Group.Fits(ctx) {
 		return false
 	}

@@ -13,7 +13,7 @@ import (
 // retireLeftCopies retires the copies of services and clusters that left the realm while this server did not
 // look: the realm does not list them any more, so no pass meets them. It does so once, because a
 // running server retires such copies at once. Copies from earlier epochs belong to removeOldCopies.
-func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Service) {
+func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Member) {
 	if rp.tidied || v.Revision == 0 {
 		return
 	}

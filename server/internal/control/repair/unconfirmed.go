@@ -54,7 +54,7 @@ func doubtful(c *catalog.ClusterView, seat uint64, log *raftlog.Log, held uint64
 
 // doubting is a service that applies some entries behind a fork, or not at all.
 type doubting struct {
-	*service.Service
+	*service.Core
 	cluster *catalog.ClusterView
 	place   store.Place
 	entries cluster.Range
@@ -77,5 +77,5 @@ func (d *doubting) Apply(e cluster.Entry, out []store.Result) ([]store.Result, e
 			return 0
 		})
 	}
-	return d.Service.Apply(e, out)
+	return d.Core.Apply(e, out)
 }

@@ -35,7 +35,7 @@ const (
 // RunVerify verifies the copies and the files of this server, slowly and one at a time, until ctx ends.
 func (m *Mender) RunVerify(ctx context.Context) {
 	defer m.notes.save()
-	var h *hosted.Service
+	var h *hosted.Member
 	var looked, filesChecked time.Time
 	started := time.Now()
 	for pause := firstLook; process.Pause(ctx, pause); {
@@ -102,11 +102,11 @@ func (m *Mender) exists(copyID uint64) bool {
 		return true
 	}
 	here := m.Services.Of(id)
-	return v.ClusterByID(id) != nil && (len(here) == 0 || slices.ContainsFunc(here, func(h *hosted.Service) bool { return h.Copy == copyID }))
+	return v.ClusterByID(id) != nil && (len(here) == 0 || slices.ContainsFunc(here, func(h *hosted.Member) bool { return h.Copy == copyID }))
 }
 
 // due returns the service whose pass has been due for the longest time, or nil.
-func (m *Mender) due() (first *hosted.Service) {
+func (m *Mender) due() (first *hosted.Member) {
 	now := time.Now()
 	earliest := now
 	for _, h := range m.Services.All() {
@@ -126,7 +126,7 @@ func (m *Mender) due() (first *hosted.Service) {
 }
 
 // step reads the next piece of a copy, and reports whether its pass has ended.
-func (m *Mender) step(ctx context.Context, h *hosted.Service) (ended bool) {
+func (m *Mender) step(ctx context.Context, h *hosted.Member) (ended bool) {
 	n := m.notes.get(h.Copy)
 	if n.Until == 0 {
 		n.Due, n.Next, n.Until = time.Now(), 0, end(h.Log)
@@ -155,7 +155,7 @@ func end(log *raftlog.Log) uint64 {
 }
 
 // judge records whether a pass could read the pages of a copy and the positions of its entries. err has ended the pass.
-func (m *Mender) judge(h *hosted.Service, err error) {
+func (m *Mender) judge(h *hosted.Member, err error) {
 	broken := errors.Is(err, raftlog.ErrCorrupt)
 	if err != nil && !broken || broken == m.notes.get(h.Copy).Broken {
 		return

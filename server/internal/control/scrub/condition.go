@@ -24,7 +24,7 @@ const (
 )
 
 // neededOf returns those of the damaged entries that hold a needed message, or are not applied yet.
-func neededOf(ctx context.Context, h *hosted.Service, all []raftlog.Damage) (list []raftlog.Damage, err error) {
+func neededOf(ctx context.Context, h *hosted.Member, all []raftlog.Damage) (list []raftlog.Damage, err error) {
 	if len(all) == 0 {
 		return nil, nil
 	}
@@ -35,7 +35,7 @@ func neededOf(ctx context.Context, h *hosted.Service, all []raftlog.Damage) (lis
 	err = h.Group.Do(ctx, func(cluster.Now) {
 		for _, d := range all {
 			needed := d.Index > status.Applied
-			h.Machine.Live(cluster.Range{Lo: d.Index, Hi: d.Index + 1}, func(uint64) { needed = true })
+			h.Core.Live(cluster.Range{Lo: d.Index, Hi: d.Index + 1}, func(uint64) { needed = true })
 			if needed {
 				list = append(list, d)
 			}
@@ -45,7 +45,7 @@ func neededOf(ctx context.Context, h *hosted.Service, all []raftlog.Damage) (lis
 }
 
 // failed returns the needed entries whose repair has failed.
-func failed(ctx context.Context, h *hosted.Service) []raftlog.Damage {
+func failed(ctx context.Context, h *hosted.Member) []raftlog.Damage {
 	all := slices.DeleteFunc(h.Log.Damaged(), func(d raftlog.Damage) bool { return d.Tried.IsZero() })
 	if list, err := neededOf(ctx, h, all); err == nil {
 		return list
@@ -54,7 +54,7 @@ func failed(ctx context.Context, h *hosted.Service) []raftlog.Damage {
 }
 
 // Damaged counts the needed entries that a running service could not repair. A damaged state counts as one.
-func (m *Mender) Damaged(ctx context.Context, h *hosted.Service) uint64 {
+func (m *Mender) Damaged(ctx context.Context, h *hosted.Member) uint64 {
 	unrepaired := failed(ctx, h)
 	n := uint64(len(unrepaired))
 	if m.notes.get(h.Copy).Broken || m.obstacle(h, unrepaired) != "" {
@@ -64,7 +64,7 @@ func (m *Mender) Damaged(ctx context.Context, h *hosted.Service) uint64 {
 }
 
 // Condition returns what the status says about the data of a running service.
-func (m *Mender) Condition(ctx context.Context, h *hosted.Service) (problems, warnings []string) {
+func (m *Mender) Condition(ctx context.Context, h *hosted.Member) (problems, warnings []string) {
 	where := fmt.Sprintf("service %s on server %s", h.Name, m.Process.Name)
 	var lost []uint64
 	var waiting []raftlog.Damage
@@ -109,14 +109,14 @@ type lostText struct {
 }
 
 // nameLost names the messages in entries without a whole copy, and the command that deletes them.
-func (m *Mender) nameLost(ctx context.Context, h *hosted.Service, indexes []uint64) string {
+func (m *Mender) nameLost(ctx context.Context, h *hosted.Member, indexes []uint64) string {
 	if v, ok := m.lost.Load(h.Copy); ok {
 		if was := v.(lostText); time.Since(was.at) < lostTextLasts && slices.Equal(was.indexes, indexes) {
 			return was.text
 		}
 	}
 	var list []store.Contents
-	if err := h.Group.Do(ctx, func(cluster.Now) { list = h.Machine.InEntries(indexes...) }); err != nil || len(list) == 0 {
+	if err := h.Group.Do(ctx, func(cluster.Now) { list = h.Core.InEntries(indexes...) }); err != nil || len(list) == 0 {
 		return fmt.Sprintf("no server has a whole copy of entry %d", indexes[0])
 	}
 	text := fault.LostText(list)

@@ -75,7 +75,7 @@ func (m *Mender) Fetch(copyID uint64, w raftlog.Wanted) (*raftlog.Whole, error) 
 }
 
 // keptHistory reports whether a service is fenced, and its log is a part of the history of its epoch.
-func (m *Mender) keptHistory(h *hosted.Service) bool {
+func (m *Mender) keptHistory(h *hosted.Member) bool {
 	return h.Lost() && !m.Engines.Astray(h.Durability, h.Copy)
 }
 
@@ -91,7 +91,7 @@ func (m *Mender) sources(v *catalog.View, c *catalog.ClusterView, copyID uint64)
 	if s := v.SiteOf(m.Process.Name); s != nil {
 		site = s.Name
 	}
-	alone := !slices.ContainsFunc(m.Services.Of(c.ID), func(h *hosted.Service) bool { return h.Copy != copyID })
+	alone := !slices.ContainsFunc(m.Services.Of(c.ID), func(h *hosted.Member) bool { return h.Copy != copyID })
 	for _, s := range c.All() {
 		listed := slices.ContainsFunc(list, func(o catalog.ServiceView) bool { return o.ServerID == s.ServerID })
 		if s.ServerID != 0 && !listed && (s.ServerID != m.Process.ServerID() || !alone) {
@@ -166,7 +166,7 @@ func (m *Mender) find(q plea) (l loan) {
 	answered := map[uint64]bool{}
 	for d := range datadir.Modes {
 		for _, id := range m.Engines.Of(d, q.Cluster) {
-			at := slices.IndexFunc(here, func(h *hosted.Service) bool { return q.Member && h.Copy == id && h.Epoch == q.Epoch })
+			at := slices.IndexFunc(here, func(h *hosted.Member) bool { return q.Member && h.Copy == id && h.Epoch == q.Epoch })
 			runs := at >= 0 && here[at].Running()
 			kin := runs || at >= 0 && (here[at].Mending || m.keptHistory(here[at])) // all members may wait for each other
 			log, err := m.Engines.Log(d, id)
@@ -183,7 +183,7 @@ func (m *Mender) find(q plea) (l loan) {
 			answered[id] = (err == nil || freed) && (kin || q.Wanted.Sum != nil)
 		}
 	}
-	if slices.ContainsFunc(here, func(h *hosted.Service) bool { return !answered[h.Copy] && !h.Lost() && !h.Running() }) {
+	if slices.ContainsFunc(here, func(h *hosted.Member) bool { return !answered[h.Copy] && !h.Lost() && !h.Running() }) {
 		l.Waits = notYet
 	}
 	return l

@@ -32,7 +32,7 @@ type fileState struct {
 }
 
 // startNeeds returns the engines that a service needs at a start.
-func startNeeds(h *hosted.Service) []realm.Durability {
+func startNeeds(h *hosted.Member) []realm.Durability {
 	return slices.Compact([]realm.Durability{datadir.RealmMode, h.Durability})
 }
 
@@ -137,7 +137,7 @@ func (m *Mender) reportOf(d realm.Durability) raftlog.FileReport {
 }
 
 // obstacle says what would keep a service from starting again, or "". It leaves out the entries in named, which have their own advice.
-func (m *Mender) obstacle(h *hosted.Service, named []raftlog.Damage) string {
+func (m *Mender) obstacle(h *hosted.Member, named []raftlog.Damage) string {
 	var all []string
 	for _, d := range startNeeds(h) {
 		r := m.reportOf(d)

@@ -101,7 +101,7 @@ func (m *Mender) toldOf(log *raftlog.Log) (t told, known bool) {
 }
 
 // attend is one round of Run for a service.
-func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
+func (m *Mender) attend(ctx context.Context, h *hosted.Member) told {
 	t, known := m.toldOf(h.Log)
 	if !known {
 		h.Log.Suspect(m.notes.get(h.Copy).Damaged)
@@ -144,7 +144,7 @@ func (m *Mender) attend(ctx context.Context, h *hosted.Service) told {
 
 // retry repairs the entries that are due, those first that have waited longest. An entry that no message needs gets one
 // attempt, because a follower may want it.
-func (m *Mender) retry(ctx context.Context, h *hosted.Service) {
+func (m *Mender) retry(ctx context.Context, h *hosted.Member) {
 	all := h.Log.Damaged()
 	needed, err := neededOf(ctx, h, all)
 	if err != nil || len(all) == 0 {

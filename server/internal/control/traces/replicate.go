@@ -24,7 +24,7 @@ const maxTimedWrites = 1024
 type replicaTrace struct {
 	cluster.Log
 	recorder *spans.Recorder
-	service  *service.Service
+	service  *service.Core
 	span     spans.Span // what all its spans have in common
 	since    int64      // entries with an earlier stamp get no spans
 	writes   []*timedWrite
@@ -38,7 +38,7 @@ type timedWrite struct {
 }
 
 // Replicating returns the log that the group of a service must use.
-func (t *Tracing) Replicating(log cluster.Log, svc *service.Service, h *hosted.Service, name string) cluster.Log {
+func (t *Tracing) Replicating(log cluster.Log, svc *service.Core, h *hosted.Member, name string) cluster.Log {
 	if t == nil {
 		return log
 	}

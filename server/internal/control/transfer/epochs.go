@@ -42,7 +42,7 @@ func (tr *Transfer) reserveEpochs(ctx context.Context, t *route.Target, file *st
 		return err
 	}
 	c, base := t.Cluster, 0
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		for i, to := range targets {
 			st, ok := svc.Store(to.GetStore())
 			if defined := c.Store(to.GetStore()); ok && defined != nil {

@@ -75,7 +75,7 @@ func (tr *Transfer) judgePeak(ctx context.Context, p loadPeak) (string, error) {
 		if !h.Running() {
 			continue
 		}
-		if err := h.Group.Do(ctx, func(cluster.Now) { room.staged = h.Machine.StagedFootprint() }); err != nil {
+		if err := h.Group.Do(ctx, func(cluster.Now) { room.staged = h.Core.StagedFootprint() }); err != nil {
 			return "", err
 		}
 	}
@@ -92,7 +92,7 @@ func (tr *Transfer) judgePeak(ctx context.Context, p loadPeak) (string, error) {
 // lacksMemory returns the refusal of a member, or "". The target leads its cluster.
 func (tr *Transfer) lacksMemory(ctx context.Context, t *route.Target) (string, error) {
 	p := loadPeak{Cluster: t.Cluster.ID, Durability: t.Cluster.Durability}
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		p.State, p.Commit = svc.StagedFootprint(), svc.StagedPeak(p.Durability != realm.Memory)
 	})
 	if err != nil || p.State+p.Commit < leastPeak {

@@ -67,7 +67,7 @@ func NewStartLoads(pr *process.Process, ps *peers.Peers, saved *states.States, a
 }
 
 // StateTarget returns a running service of a cluster as package states needs it.
-func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *states.Target {
+func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Member) *states.Target {
 	t := tr.Finder.TargetOf(c, h)
 	must := func() bool { return c.StateHash != "" || tr.StartLoads.Refuses(c) != nil } // nobody can drain the cluster before this load ends
 	return &states.Target{
@@ -100,7 +100,7 @@ func (tr *Transfer) StateTarget(c *catalog.ClusterView, h *hosted.Service) *stat
 }
 
 // firstArriving implements [states.Target.Arriving].
-func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, stores []string) string {
+func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, stores []string) string {
 	survey := tr.Survey()
 	for i := range c.Stores {
 		st := &c.Stores[i]
@@ -116,18 +116,18 @@ func (tr *Transfer) firstArriving(ctx context.Context, c *catalog.ClusterView, h
 }
 
 // Stop stops a service because its server stops. The next start may then continue with its saved state.
-func (tr *Transfer) Stop(h *hosted.Service) {
+func (tr *Transfer) Stop(h *hosted.Member) {
 	err := h.Group.Close() // the reason was logged when it stopped
 	if err != nil {
 		return
 	}
 	if h.Durability == realm.Memory {
-		tr.States.NoteFinal(h.Known, h.Name, h.Replica, h.Machine.Machine)
+		tr.States.NoteFinal(h.Known, h.Name, h.Replica, h.Core.Machine)
 		return
 	}
 	select {
 	case <-tr.Process.StopAsked():
-		tr.StartLoads.NoteStopped(h.Known, h.Name, h.Machine.Machine)
+		tr.StartLoads.NoteStopped(h.Known, h.Name, h.Core.Machine)
 	default:
 	}
 }

@@ -126,7 +126,7 @@ func (tr *Transfer) answerMove(ctx context.Context, m MoveQuestion) (a moveAnswe
 // sealStore seals a store of the part that t leads, unless it is sealed or gone. It describes the store
 // in a, and returns its name.
 func (tr *Transfer) sealStore(ctx context.Context, t *route.Target, m MoveQuestion, a *moveAnswer) (name string, err error) {
-	look := func(svc *service.Service) {
+	look := func(svc *service.Core) {
 		st, ok := svc.Store(m.Store)
 		a.Gone, a.Running = !ok && svc.Revision() >= m.Revision, !svc.Suspended()
 		if ok {
@@ -184,7 +184,7 @@ func (tr *Transfer) storeMoveAt(ctx context.Context, server uint64, m MoveQuesti
 
 // TakeStores begins to copy the stores that have moved to a part, and to end the moves of those that have
 // left it. h leads the part. TakeStores does not wait.
-func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) {
 	tr.endMoves(ctx, h, v, c)
 	tr.liftSeals(ctx, h, v, c)
 	if c.StateHash != "" || tr.StartLoads.Refuses(c) != nil {
@@ -218,7 +218,7 @@ func (tr *Transfer) TakeStores(ctx context.Context, h *hosted.Service, v *catalo
 }
 
 // takeStore copies a store from the part that had it.
-func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *catalog.ClusterView, st *catalog.StoreView) error {
+func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Member, from, c *catalog.ClusterView, st *catalog.StoreView) error {
 	if tr.Services.Arrived(ctx, h, st) {
 		return nil // the copy before this one has just ended
 	}
@@ -275,7 +275,7 @@ func (tr *Transfer) takeStore(ctx context.Context, h *hosted.Service, from, c *c
 }
 
 // endMoves tells the realm which stores the part that h leads has deleted after their move.
-func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) {
 	if len(v.Departed(c.ID)) == 0 || h.Revision.Load() < v.Revision || !tr.ending.Begin(c.ID) {
 		return
 	}
@@ -284,8 +284,8 @@ func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.
 		for _, to := range v.Departed(c.ID) {
 			var gone bool
 			if err := h.Group.Do(ctx, func(cluster.Now) {
-				_, has := h.Machine.Store(to.Store.MovedID)
-				gone = !has && h.Machine.Revision() >= to.Store.CreatedRevision
+				_, has := h.Core.Store(to.Store.MovedID)
+				gone = !has && h.Core.Revision() >= to.Store.CreatedRevision
 			}); err != nil || !gone {
 				continue
 			}
@@ -297,7 +297,7 @@ func (tr *Transfer) endMoves(ctx context.Context, h *hosted.Service, v *catalog.
 }
 
 // liftSeals lets the stores serve again whose moves the realm has lost. h leads their part.
-func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) {
+func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) {
 	if !v.Forced() || !tr.ending.Begin(c.ID) {
 		return
 	}
@@ -306,9 +306,9 @@ func (tr *Transfer) liftSeals(ctx context.Context, h *hosted.Service, v *catalog
 		var sealed []*catalog.StoreView
 		lineages := map[uint64]uint64{}
 		if h.Group.Do(ctx, func(cluster.Now) {
-			h.Machine.Stores(func(st store.Store) bool {
+			h.Core.Stores(func(st store.Store) bool {
 				if st.Sealed() != 0 && st.Sealed() <= v.Revision && c.Store(st.ID()) != nil {
-					sealed, lineages[st.ID()] = append(sealed, c.Store(st.ID())), h.Machine.Lineage(tr.Finder.TargetOf(c, h).Place(), st.ID())
+					sealed, lineages[st.ID()] = append(sealed, c.Store(st.ID())), h.Core.Lineage(tr.Finder.TargetOf(c, h).Place(), st.ID())
 				}
 				return true
 			})
@@ -370,14 +370,14 @@ func (tr *Transfer) Arrivals(ctx context.Context, c *catalog.ClusterView) (warni
 
 // Departs reports whether a definition would delete a store of the service h, whose new part
 // may still need that copy.
-func (tr *Transfer) Departs(ctx context.Context, h *hosted.Service, v *catalog.View, c *catalog.ClusterView) bool {
+func (tr *Transfer) Departs(ctx context.Context, h *hosted.Member, v *catalog.View, c *catalog.ClusterView) bool {
 	survey := tr.Survey()
 	for _, to := range v.Departed(c.ID) {
 		if !to.Cluster.HasSites() && tr.Services.KnownArrived(to.Store.ID, to.Cluster.Epoch) {
 			continue
 		}
 		has := false
-		if err := h.Group.Do(ctx, func(cluster.Now) { _, has = h.Machine.Store(to.Store.MovedID) }); err != nil {
+		if err := h.Group.Do(ctx, func(cluster.Now) { _, has = h.Core.Store(to.Store.MovedID) }); err != nil {
 			return true
 		}
 		if !has {

@@ -16,7 +16,7 @@ import (
 const shortPause = 100 * time.Millisecond
 
 // compact moves some batches out of sparse entries. It is a step of whenAsked.
-func (up *Upkeep) compact(ctx context.Context, h *hosted.Service) time.Duration {
+func (up *Upkeep) compact(ctx context.Context, h *hosted.Member) time.Duration {
 	if h.Log.Space() == cluster.SpaceNone {
 		return retryPause
 	}
@@ -26,7 +26,7 @@ func (up *Upkeep) compact(ctx context.Context, h *hosted.Service) time.Duration 
 	var wait int64
 	var ok bool
 	// The service does not ask again before this was answered, so there is no time limit.
-	if err := h.Group.Do(ctx, func(now cluster.Now) { list, wait, ok = h.Machine.NextSparse(short, now) }); err != nil || !ok {
+	if err := h.Group.Do(ctx, func(now cluster.Now) { list, wait, ok = h.Core.NextSparse(short, now) }); err != nil || !ok {
 		return stepIdle
 	}
 	if wait > 0 {
@@ -43,7 +43,7 @@ func (up *Upkeep) compact(ctx context.Context, h *hosted.Service) time.Duration 
 		}
 		if r.Code == store.OK {
 			up.Process.Logger.Debug("batches compacted", "cluster", h.Cluster, "batches", r.Count, "bytes", len(command))
-			h.Group.Go(func(cluster.Now) { h.Machine.Compacted() })
+			h.Group.Go(func(cluster.Now) { h.Core.Compacted() })
 		}
 	}
 	if short && len(commands) > 0 {

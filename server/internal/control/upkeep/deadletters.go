@@ -31,13 +31,13 @@ const (
 )
 
 // moveNextFailed moves or deletes some failed messages. It is a step of whenAsked.
-func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Duration {
+func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Member) time.Duration {
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
 	defer cancel()
 	var f service.Failures
 	var wait int64
 	var found bool
-	if err := h.Group.Do(ctx, func(now cluster.Now) { f, wait, found = h.Machine.NextFailures(lettersAtOnce, now) }); err != nil {
+	if err := h.Group.Do(ctx, func(now cluster.Now) { f, wait, found = h.Core.NextFailures(lettersAtOnce, now) }); err != nil {
 		return retryPause
 	}
 	if !found {
@@ -55,7 +55,7 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 			err = h.NameLost(err, 0)
 			up.Process.Logger.Error("a failed message cannot be moved to the dead-letter store", "cluster", h.Cluster, "durable", f.Name, "message", f.Messages[0].ID.String(), "err", err)
 			up.noteLetters(h, &f, err)
-			return report(func(cluster.Now) { h.Machine.Skip(f.Durable, f.Messages[0].ID, err.Error()) })
+			return report(func(cluster.Now) { h.Core.Skip(f.Durable, f.Messages[0].ID, err.Error()) })
 		}
 		var r store.Result
 		if err = up.takesLetters(ctx, h, &f); err == nil {
@@ -71,21 +71,21 @@ func (up *Upkeep) moveNextFailed(ctx context.Context, h *hosted.Service) time.Du
 		if err == nil {
 			up.Process.Logger.Debug("failed messages removed", "cluster", h.Cluster, "durable", f.Name, "messages", n, "to", f.To)
 			up.noteLetters(h, &f, nil)
-			return report(func(cluster.Now) { h.Machine.Buried(f.Durable) })
+			return report(func(cluster.Now) { h.Core.Buried(f.Durable) })
 		}
 		return report(func(now cluster.Now) {
-			if _, why := h.Machine.Failed(f.Durable); why == "" {
+			if _, why := h.Core.Failed(f.Durable); why == "" {
 				up.Process.Logger.Warn("failed messages stay in their durable for now", "cluster", h.Cluster, "durable", f.Name, "err", err)
 				up.noteLetters(h, &f, err)
 			}
-			h.Machine.Postpone(f.Durable, fault.Of(err).Text, now)
+			h.Core.Postpone(f.Durable, fault.Of(err).Text, now)
 		})
 	}
 }
 
 // takesLetters returns an error if the own rules of a durable have lost their dead-letter store. It also does so if that
 // store has moved here, and its data may not have arrived.
-func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, failed *service.Failures) error {
+func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Member, failed *service.Failures) error {
 	to := failed.To
 	switch to {
 	case 0:
@@ -109,7 +109,7 @@ func (up *Upkeep) takesLetters(ctx context.Context, h *hosted.Service, failed *s
 }
 
 // noteLetters makes an event of failed messages. err says why they stay in their durable.
-func (up *Upkeep) noteLetters(h *hosted.Service, f *service.Failures, err error) {
+func (up *Upkeep) noteLetters(h *hosted.Member, f *service.Failures, err error) {
 	why := f.Messages[0].Why
 	if err == nil && f.To == 0 && why != store.Failed {
 		return // as without spare_held

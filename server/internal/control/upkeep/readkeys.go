@@ -14,22 +14,22 @@ import (
 
 // readKeys reads the keys of messages that a durable with an order of keys will hand out, and tells
 // the dispatch. It is a step of whenAsked.
-func (up *Upkeep) readKeys(ctx context.Context, h *hosted.Service) time.Duration {
+func (up *Upkeep) readKeys(ctx context.Context, h *hosted.Member) time.Duration {
 	var u service.Unread
 	var found bool
 	// Nobody asks again before this was answered, so there is no time limit.
-	if err := h.Group.Do(ctx, func(cluster.Now) { u, found = h.Machine.NextUnread() }); err != nil || !found {
+	if err := h.Group.Do(ctx, func(cluster.Now) { u, found = h.Core.NextUnread() }); err != nil || !found {
 		return stepIdle
 	}
 	keyed, err := stored.Keys(h.Group.Log(), u)
 	if err != nil {
-		h.Group.Go(func(cluster.Now) { h.Machine.Unreadable(u) })
+		h.Group.Go(func(cluster.Now) { h.Core.Unreadable(u) })
 		if !errors.Is(err, cluster.ErrCollected) {
 			up.Process.Logger.Error("the keys of messages cannot be read, so they are not delivered", "cluster", h.Cluster, "durable", u.Durable, "err", err)
 			process.Pause(ctx, replayPause)
 		}
 		return stepAgain
 	}
-	h.Group.Go(func(cluster.Now) { h.Machine.Learn(u, keyed) })
+	h.Group.Go(func(cluster.Now) { h.Core.Learn(u, keyed) })
 	return stepAgain
 }

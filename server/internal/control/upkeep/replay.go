@@ -26,13 +26,13 @@ const (
 
 // replay brings each replay of the cluster one step further. It does nothing if this server does not lead, or
 // if the cluster is suspended. It is a step of whenAsked.
-func (up *Upkeep) replay(running context.Context, h *hosted.Service) time.Duration {
+func (up *Upkeep) replay(running context.Context, h *hosted.Member) time.Duration {
 	ctx, cancel := context.WithTimeout(running, submit.Timeout)
 	defer cancel()
 	var list []store.Replay
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		if _, leads := h.Machine.Leads(); leads && !h.Machine.Suspended() {
-			list = h.Machine.Replays()
+		if _, leads := h.Core.Leads(); leads && !h.Core.Suspended() {
+			list = h.Core.Replays()
 		}
 	}); errors.Is(err, context.DeadlineExceeded) {
 		return stepAgain
@@ -49,7 +49,7 @@ func (up *Upkeep) replay(running context.Context, h *hosted.Service) time.Durati
 }
 
 // backfill brings one replay a step further.
-func (up *Upkeep) backfill(ctx context.Context, h *hosted.Service, r store.Replay) error {
+func (up *Upkeep) backfill(ctx context.Context, h *hosted.Member, r store.Replay) error {
 	matcher, err := message.ParseStoredMatcher(translate.OrAll(r.Matcher))
 	if err != nil {
 		return err
@@ -61,7 +61,7 @@ func (up *Upkeep) backfill(ctx context.Context, h *hosted.Service, r store.Repla
 	var found []store.Found
 	var next message.ID
 	if err := h.Group.Do(ctx, func(cluster.Now) {
-		found, next = h.Machine.Browse(r.Reading(), most)
+		found, next = h.Core.Browse(r.Reading(), most)
 	}); err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 )
 
 // reportUnused tells the operator that durable_ttl has deleted a durable. The log has each deletion, even if events come too fast.
-func (up *Upkeep) reportUnused(h *hosted.Service, d store.Unused) {
+func (up *Upkeep) reportUnused(h *hosted.Member, d store.Unused) {
 	name := ""
 	if c := up.Realm.View().ClusterByID(h.Cluster); c != nil {
 		name = c.Name

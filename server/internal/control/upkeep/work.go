@@ -27,7 +27,7 @@ type Upkeep struct{ Options }
 func New(o Options) *Upkeep { return &Upkeep{o} }
 
 // Attend has a service's requests for background work carried out. The service has not started yet.
-func (up *Upkeep) Attend(h *hosted.Service, hooks *service.Hooks) {
+func (up *Upkeep) Attend(h *hosted.Member, hooks *service.Hooks) {
 	hooks.OnReplay, hooks.OnUnread, hooks.OnFailed = up.whenAsked(h, up.replay), up.whenAsked(h, up.readKeys), up.whenAsked(h, up.moveNextFailed)
 	hooks.OnPinned = up.whenAsked(h, up.compact)
 	hooks.OnUnused = func(d store.Unused) { up.reportUnused(h, d) }
@@ -42,7 +42,7 @@ const (
 // whenAsked returns a function with which a service asks for work. That function does not block. A goroutine
 // calls step until it returns stepIdle. If step returns a time, the goroutine waits that long, or until the
 // service asks again.
-func (up *Upkeep) whenAsked(h *hosted.Service, step func(context.Context, *hosted.Service) time.Duration) func() {
+func (up *Upkeep) whenAsked(h *hosted.Member, step func(context.Context, *hosted.Member) time.Duration) func() {
 	asked := process.NewSignal()
 	var running atomic.Bool
 	work := func(ctx context.Context) {
@@ -74,7 +74,7 @@ func (up *Upkeep) whenAsked(h *hosted.Service, step func(context.Context, *hoste
 
 // ready waits until group is set, for work that the service asks for. The service may ask while
 // the replica is being started.
-func ready(ctx context.Context, h *hosted.Service) bool {
+func ready(ctx context.Context, h *hosted.Member) bool {
 	select {
 	case <-h.Opened:
 		return h.Group != nil

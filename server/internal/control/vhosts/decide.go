@@ -298,7 +298,7 @@ func (c queueCall) unsubscribe(ctx context.Context, m *perdurepb.UnsubscribeRequ
 	if err != nil {
 		return fault.Of(err)
 	}
-	found, err := c.describe(ctx, t, func(svc *service.Service) []store.Durable {
+	found, err := c.describe(ctx, t, func(svc *service.Core) []store.Durable {
 		if d, ok := svc.Durable(m.GetDurableId()); ok && d.Store() == t.Store.ID {
 			return []store.Durable{d}
 		}

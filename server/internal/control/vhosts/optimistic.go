@@ -44,7 +44,7 @@ func (hs *Hosts) InvalidateRoutes(ctx context.Context, t *route.Target, m *perdu
 		if head == nil || h.conditionOn(m, topology.KnowsRoutesKey) != nil {
 			continue
 		}
-		err := t.Do(ctx, func(svc *service.Service) {
+		err := t.Do(ctx, func(svc *service.Core) {
 			if h.mayHaveRoutes(svc.Machine, head) {
 				routes := &perdurepb.Transaction_Keys{Endpoint: h.topology, Durable: realm.TopologyDurable, Keys: []string{topology.RoutesKey}}
 				m.Deletes = append(m.Deletes, routes)

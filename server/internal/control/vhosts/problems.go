@@ -89,7 +89,7 @@ func (h *host) problem(what, advice string) findings.Finding {
 
 // look runs in a turn of the group.
 func (e *examination) look(now cluster.Now) {
-	svc := e.target.Service.Machine
+	svc := e.target.Service.Core
 	entries, ok := e.topologyIn(svc.Machine)
 	if !ok {
 		return
@@ -133,7 +133,7 @@ func (e *examination) look(now cluster.Now) {
 }
 
 // lookAtDelayed reports delayed messages that no gateway moves. Their age says nothing until they are due.
-func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now cluster.Now) {
+func (e *examination) lookAtDelayed(svc *service.Core, d store.Durable, now cluster.Now) {
 	st, _ := svc.Store(d.Store())
 	if d.Pending().Len() > 0 && time.Duration(svc.FlowOf(st, d, now).OldestDue) >= lettersLate {
 		e.report(func() (what, advice string) {
@@ -143,7 +143,7 @@ func (e *examination) lookAtDelayed(svc *service.Service, d store.Durable, now c
 	}
 }
 
-func (e *examination) lookAtQueue(svc *service.Service, entries, d store.Durable) {
+func (e *examination) lookAtQueue(svc *service.Core, entries, d store.Durable) {
 	queue, id := queuename.Split(d.Name())
 	if id == "" {
 		return

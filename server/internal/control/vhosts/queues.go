@@ -60,7 +60,7 @@ func headOf(entries store.Durable) store.Value {
 }
 
 // describe describes the durables that choose returns in a turn of the group. t has the store of messages.
-func (h *host) describe(ctx context.Context, t *route.Target, choose func(*service.Service) []store.Durable) ([]durableInfo, error) {
+func (h *host) describe(ctx context.Context, t *route.Target, choose func(*service.Core) []store.Durable) ([]durableInfo, error) {
 	if st := t.Cluster.StoreByName(h.topology); st != nil {
 		if _, f := t.Neighbour(ctx, st.ID); f != nil {
 			return nil, f
@@ -69,7 +69,7 @@ func (h *host) describe(ctx context.Context, t *route.Target, choose func(*servi
 	for range mostReads {
 		var found []durableInfo
 		var here bool
-		if err := t.Do(ctx, func(svc *service.Service) {
+		if err := t.Do(ctx, func(svc *service.Core) {
 			var entries store.Durable
 			if entries, here = h.topologyIn(svc.Machine); here {
 				for _, d := range choose(svc) {
@@ -122,7 +122,7 @@ func readEntries(t *route.Target, list []durableInfo) error {
 // find describes the durable with a name or, without one, the durable of the queue with that name. It returns nil if neither exists.
 func (h *host) find(ctx context.Context, t *route.Target, name string) (*durableInfo, error) {
 	ofQueue := queuename.Of(name)
-	found, err := h.describe(ctx, t, func(svc *service.Service) (list []store.Durable) {
+	found, err := h.describe(ctx, t, func(svc *service.Core) (list []store.Durable) {
 		if d, ok := svc.DurableByName(t.Store.ID, name); ok {
 			return append(list, d)
 		}

@@ -10,7 +10,7 @@ import (
 //
 // It returns nil outside of a virtual host, where a subscriber may lack the permission to read counts. It also returns nil
 // while the topology is empty or elsewhere, or the cluster is suspended. The gateway then makes its calls, and these decide.
-func (hs *Hosts) QueueState(t *route.Target, svc *service.Service, durable uint64) *perdurepb.Glance {
+func (hs *Hosts) QueueState(t *route.Target, svc *service.Core, durable uint64) *perdurepb.Glance {
 	h := hs.hostOf(t.Store.Name)
 	if h == nil || t.Store.Name != h.messages || svc.Machine.Suspended() {
 		return nil

@@ -97,7 +97,7 @@ func (hs *Hosts) OnPolicies(ctx context.Context, t *route.Target, revision uint6
 		return nil, refusal("store %s belongs to no virtual host, so it has no policies; leave that field out", t.Store.Name)
 	}
 	var c *statepb.Condition
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		if entries, here := h.topologyIn(svc.Machine); here {
 			c = &statepb.Condition{Store: entries.Store(), Durable: entries.ID(), Key: topology.PoliciesKey, Revision: revision}
 		}

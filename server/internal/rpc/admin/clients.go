@@ -137,7 +137,7 @@ func (adm *Admin) streamOf(c guard.Stream) *perdurepb.ClientStream {
 
 // unackedBy returns how many messages each stream holds. It takes one turn of each group.
 func unackedBy(ctx context.Context, streams []guard.Stream) []uint64 {
-	byGroup := map[*hosted.Service][]int{}
+	byGroup := map[*hosted.Member][]int{}
 	for i, c := range streams {
 		if p, open := c.Detail.(hosted.Subscriber); open {
 			byGroup[p.Service] = append(byGroup[p.Service], i)
@@ -148,7 +148,7 @@ func unackedBy(ctx context.Context, streams []guard.Stream) []uint64 {
 		found := make([]uint64, len(list))
 		if h.Group.Do(ctx, func(cluster.Now) {
 			for i, at := range list {
-				found[i] = h.Machine.Held(streams[at].Detail.(hosted.Subscriber).ID)
+				found[i] = h.Core.Held(streams[at].Detail.(hosted.Subscriber).ID)
 			}
 		}) != nil {
 			continue // the group has stopped, or ctx has ended and found is still being written

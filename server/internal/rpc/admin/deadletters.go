@@ -86,7 +86,7 @@ func (adm *Admin) letterBox(ctx context.Context, name string, which *perdurepb.L
 		b.next = max(b.next, message.ID(which.GetIds()[0]))
 	}
 	takes := false
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.Do(ctx, func(svc *service.Core) {
 		_, takes = svc.Durable(store.RetainedBy(t.Store.ID))
 		if now, ok := svc.Store(t.Store.ID); ok && b.until == 0 {
 			b.until = now.LastID()
@@ -112,7 +112,7 @@ func (b *letterBox) page(ctx context.Context, room meter.Grant, most int) error 
 	b.letters = b.letters[:0]
 	var found []store.Found
 	var next message.ID
-	err := b.target.Do(ctx, func(svc *service.Service) {
+	err := b.target.Do(ctx, func(svc *service.Core) {
 		b.load = svc.LastLoad()
 		found, next = svc.Browse(store.Reading{Store: b.target.Store.ID, Durable: store.RetainedBy(b.target.Store.ID), From: b.next, Until: b.until}, hosted.BrowseBatches)
 	})
@@ -510,7 +510,7 @@ func (d *redriving) page(ctx context.Context) (moved int, done bool, err error) 
 // markUnwanted marks the letters that the store of the endpoint would drop, and reports whether there are any. batch has the letters that go.
 func (d *redriving) markUnwanted(ctx context.Context, batch []byte) (found bool, err error) {
 	var marks store.Marks
-	if err := d.box.target.Do(ctx, func(svc *service.Service) { marks = svc.WouldDrop(d.to.ID, batch) }); err != nil {
+	if err := d.box.target.Do(ctx, func(svc *service.Core) { marks = svc.WouldDrop(d.to.ID, batch) }); err != nil {
 		return false, err
 	}
 	for i, x := range d.letters {
@@ -528,7 +528,7 @@ func (d *redriving) places(ctx context.Context) (map[[2]string]place, error) {
 		}
 		return places, nil
 	}
-	return places, d.box.target.Do(ctx, func(svc *service.Service) {
+	return places, d.box.target.Do(ctx, func(svc *service.Core) {
 		for _, x := range d.box.letters {
 			from := [2]string{x.store, x.durable}
 			if _, ok := places[from]; ok {

@@ -25,7 +25,7 @@ func (adm *Admin) RaiseLevel(ctx context.Context, m *perdurepb.RaiseLevelRequest
 	}
 	var before store.Level
 	level := store.Level(adm.Realm.LevelFor(ctx, cluster.NewestLevel))
-	if err = t.Do(ctx, func(svc *service.Service) { before = svc.Level() }); err == nil {
+	if err = t.Do(ctx, func(svc *service.Core) { before = svc.Level() }); err == nil {
 		err = t.ReachLevel(ctx, level, what)
 	}
 	if err != nil {

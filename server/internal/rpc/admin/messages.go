@@ -81,7 +81,7 @@ func selectMessages(
 ) (store.Selection, error) {
 	var found store.Selection
 	var refused, err error
-	check := func(svc *service.Service, selected store.Selection) {
+	check := func(svc *service.Core, selected store.Selection) {
 		st, ok := svc.Store(t.Store.ID)
 		if !ok {
 			refused = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.Cluster.Name, t.Store.Name)
@@ -98,9 +98,9 @@ func selectMessages(
 		}
 	}
 	if m.GetWholeStore() {
-		err = t.Do(ctx, func(svc *service.Service) { check(svc, svc.SelectAll(t.Store.ID, ids)) })
+		err = t.Do(ctx, func(svc *service.Core) { check(svc, svc.SelectAll(t.Store.ID, ids)) })
 	} else {
-		err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Service, d store.Durable) { check(svc, svc.Select(d, ids)) })
+		err = onDurable(ctx, t, m.GetDurable(), func(svc *service.Core, d store.Durable) { check(svc, svc.Select(d, ids)) })
 	}
 	if err != nil {
 		return store.Selection{}, err

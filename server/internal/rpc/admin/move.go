@@ -118,7 +118,7 @@ func (q *queueMove) await(ctx context.Context) error {
 	for {
 		var refused error
 		// The caller must learn whether the durables have halted, also if its client has gone.
-		err := q.target.Service.Group.Do(context.WithoutCancel(ctx), func(now cluster.Now) { refused = q.begin(q.target.Service.Machine, now) })
+		err := q.target.Service.Group.Do(context.WithoutCancel(ctx), func(now cluster.Now) { refused = q.begin(q.target.Service.Core, now) })
 		if err != nil || !errors.Is(refused, service.ErrHoldersUnknown) && !errors.Is(refused, service.ErrHalted) {
 			return cmp.Or(err, refused)
 		}
@@ -129,7 +129,7 @@ func (q *queueMove) await(ctx context.Context) error {
 }
 
 // begin looks at both durables in a turn of the group.
-func (q *queueMove) begin(svc *service.Service, now cluster.Now) (err error) {
+func (q *queueMove) begin(svc *service.Core, now cluster.Now) (err error) {
 	m, t := q.request, q.target
 	entries, ok := svc.DurableByName(q.topology, realm.TopologyDurable)
 	if !ok {
@@ -166,7 +166,7 @@ func (q *queueMove) begin(svc *service.Service, now cluster.Now) (err error) {
 // commit proposes the transaction, and ends the halt when that has its result. It also proposes one without messages: an earlier
 // call with the same key may have moved them.
 func (q *queueMove) commit(ctx context.Context) (*perdurepb.MoveMessagesResponse, error) {
-	g, svc := q.target.Service.Group, q.target.Service.Machine
+	g, svc := q.target.Service.Group, q.target.Service.Core
 	done := make(chan submit.Outcome[store.Result], 1)
 	command, fitting, err := q.command()
 	if err == nil {

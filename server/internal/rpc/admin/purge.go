@@ -26,7 +26,7 @@ func (adm *Admin) Purge(ctx context.Context, m *perdurepb.PurgeRequest) (*perdur
 	}
 	purge := &statepb.Purge{Store: t.Store.ID, Last: m.GetLastId()}
 	if m.GetDurable() != "" {
-		err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { purge.Store, purge.Durable = 0, d.ID() })
+		err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Core, d store.Durable) { purge.Store, purge.Durable = 0, d.ID() })
 	}
 	var n uint64
 	if err == nil {
@@ -49,7 +49,7 @@ func purgeInPieces(ctx context.Context, t *route.Target, whole *statepb.Purge) (
 		piece := &statepb.Purge{Store: whole.Store, Durable: whole.Durable, First: whole.First}
 		spares := false
 		most := uint64(math.MaxUint64) // the result for a store may count a message for each of its durables
-		err := t.Do(ctx, func(svc *service.Service) {
+		err := t.Do(ctx, func(svc *service.Core) {
 			if s, ok := svc.Store(t.Store.ID); ok && newest == 0 {
 				newest = uint64(s.LastID())
 			}
@@ -93,7 +93,7 @@ func purgeUnheld(ctx context.Context, t *route.Target, piece *statepb.Purge) (st
 	applied := make(chan bool, 1)
 	for issued := service.ErrHoldersUnknown; issued != nil; {
 		err := t.Service.Group.Do(ctx, func(now cluster.Now) {
-			issued = t.Service.Machine.PurgeUnheld(piece, now, func(r store.Result, ok bool) { result = r; applied <- ok })
+			issued = t.Service.Core.PurgeUnheld(piece, now, func(r store.Result, ok bool) { result = r; applied <- ok })
 		})
 		if err == nil && errors.Is(issued, service.ErrHoldersUnknown) {
 			process.Pause(ctx, pause)

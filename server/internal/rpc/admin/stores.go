@@ -56,7 +56,7 @@ func (adm *Admin) ListStores(ctx context.Context, m *perdurepb.ListStoresRequest
 		}
 	}
 	r.Clusters = []string{t.Cluster.Name}
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.Do(ctx, func(svc *service.Core) {
 		byID := map[uint64]*perdurepb.StoreInfo{}
 		for _, st := range svc.Totals() {
 			if is, _ := svc.Store(st.ID); is.Sealed() != 0 || t.Store != nil && t.Store.ID != st.ID {
@@ -105,7 +105,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 	}
 	if m.GetName() != "" {
 		r := &perdurepb.ListDurablesResponse{Total: 1}
-		err := onDurableAt(ctx, t, m.GetName(), func(svc *service.Service, d store.Durable, now cluster.Now) {
+		err := onDurableAt(ctx, t, m.GetName(), func(svc *service.Core, d store.Durable, now cluster.Now) {
 			if m.GetGlance() {
 				r.Glance = adm.Virtual.QueueState(t, svc, d.ID())
 			}
@@ -119,7 +119,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 		return r, nil
 	}
 	var names []string
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.Do(ctx, func(svc *service.Core) {
 		svc.Durables(t.Store.ID, func(d store.Durable) bool {
 			if !d.Internal() && strings.HasPrefix(d.Name(), m.GetPrefix()) {
 				names = append(names, d.Name())
@@ -144,7 +144,7 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 		names = names[:most]
 		r.Next = names[most-1]
 	}
-	err = t.DoAt(ctx, func(svc *service.Service, now cluster.Now) {
+	err = t.DoAt(ctx, func(svc *service.Core, now cluster.Now) {
 		for _, name := range names {
 			if d, ok := svc.DurableByName(t.Store.ID, name); ok {
 				r.Durables = append(r.Durables, durableInfo(ctx, t, svc, d, now))
@@ -158,15 +158,15 @@ func (adm *Admin) ListDurables(ctx context.Context, m *perdurepb.ListDurablesReq
 }
 
 // onDurable calls f in a turn of the group with a durable of the store.
-func onDurable(ctx context.Context, t *route.Target, name string, f func(*service.Service, store.Durable)) error {
-	return onDurableAt(ctx, t, name, func(svc *service.Service, d store.Durable, _ cluster.Now) { f(svc, d) })
+func onDurable(ctx context.Context, t *route.Target, name string, f func(*service.Core, store.Durable)) error {
+	return onDurableAt(ctx, t, name, func(svc *service.Core, d store.Durable, _ cluster.Now) { f(svc, d) })
 }
 
 // onDurableAt is onDurable for a function that needs the time of the turn.
-func onDurableAt(ctx context.Context, t *route.Target, name string, f func(*service.Service, store.Durable, cluster.Now)) error {
+func onDurableAt(ctx context.Context, t *route.Target, name string, f func(*service.Core, store.Durable, cluster.Now)) error {
 	found := false
 	var names []string
-	err := t.DoAt(ctx, func(svc *service.Service, now cluster.Now) {
+	err := t.DoAt(ctx, func(svc *service.Core, now cluster.Now) {
 		d, ok := svc.DurableByName(t.Store.ID, name)
 		if found = ok && !d.Internal(); found {
 			f(svc, d, now)
@@ -186,7 +186,7 @@ func onDurableAt(ctx context.Context, t *route.Target, name string, f func(*serv
 }
 
 // durableInfo describes a durable, in a turn of the group.
-func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
+func durableInfo(ctx context.Context, t *route.Target, svc *service.Core, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
 	unacked, subscribers := svc.Unacked(d.ID())
 	p := t.Describe(svc, d)
 	p.Cluster, p.Unacked, p.Subscribers = t.Cluster.Name, unacked, subscribers
@@ -212,7 +212,7 @@ func durableInfo(ctx context.Context, t *route.Target, svc *service.Service, d s
 }
 
 // durableDetails is durableInfo with what costs more.
-func durableDetails(ctx context.Context, t *route.Target, svc *service.Service, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
+func durableDetails(ctx context.Context, t *route.Target, svc *service.Core, d store.Durable, now cluster.Now) *perdurepb.DurableInfo {
 	p := durableInfo(ctx, t, svc, d, now)
 	p.Bytes, p.Suspects = svc.Size(d), svc.Suspects(d.ID())
 	if ttl := d.Rules().GetDurableTtl(); ttl > 0 && d.Dynamic() {
@@ -252,7 +252,7 @@ func (adm *Admin) DeleteIdleDurable(ctx context.Context, m *perdurepb.DeleteIdle
 
 func (adm *Admin) deleteDurable(ctx context.Context, t *route.Target, name string, command func(id uint64) []byte) (*perdurepb.DeleteDurableResponse, error) {
 	id, dynamic := uint64(0), false
-	err := onDurable(ctx, t, name, func(_ *service.Service, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
+	err := onDurable(ctx, t, name, func(_ *service.Core, d store.Durable) { id, dynamic = d.ID(), d.Dynamic() })
 	if err == nil && !dynamic {
 		err = fault.StaticDurable(t.Store.Name, name)
 	}
@@ -275,7 +275,7 @@ func (adm *Admin) PauseDurable(ctx context.Context, m *perdurepb.PauseDurableReq
 		return nil, fault.Of(err)
 	}
 	id, paused, keyed := uint64(0), false, false
-	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { id, paused, keyed = d.ID(), d.Paused(), d.Kind().Keyed() })
+	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Core, d store.Durable) { id, paused, keyed = d.ID(), d.Paused(), d.Kind().Keyed() })
 	if err == nil && keyed && m.GetPaused() {
 		err = fault.Newf(perdurepb.Reason_REASON_KIND_MISMATCH, "durable %s keeps the newest value of each key, and cannot be paused; make its store read-only to stop changes", m.GetDurable())
 	}
@@ -300,7 +300,7 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 		return nil, fault.Newf(perdurepb.Reason_REASON_INVALID_ARGUMENT, "say from which message durable %s is rewound: an id or a time", m.GetDurable())
 	}
 	var id uint64
-	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Service, d store.Durable) { id = d.ID() })
+	err = onDurable(ctx, t, m.GetDurable(), func(_ *service.Core, d store.Durable) { id = d.ID() })
 	var start *statepb.Start
 	if err == nil {
 		start, err = t.CheckStart(ctx, m.GetFrom())
@@ -322,7 +322,7 @@ func (adm *Admin) RewindDurable(ctx context.Context, m *perdurepb.RewindDurableR
 // store retains no such message, and the id itself if the group does not answer.
 func retainedFrom(ctx context.Context, t *route.Target, from message.ID) message.ID {
 	first := ^message.ID(0)
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		if all, ok := svc.Durable(store.RetainedBy(t.Store.ID)); ok {
 			if id, _, ok := all.Pending().NextRun(from); ok {
 				first = id

@@ -65,7 +65,7 @@ const adoptionTime = 2 * time.Second
 // awaitDefinition lets a cluster adopt the present definition before it is suspended. Afterwards it would
 // adopt none that deletes something, and the move of a store would be refused. A cluster that was
 // just formed again needs a moment for that.
-func (adm *Admin) awaitDefinition(ctx context.Context, h *hosted.Service) {
+func (adm *Admin) awaitDefinition(ctx context.Context, h *hosted.Member) {
 	ctx, cancel := context.WithTimeout(ctx, adoptionTime)
 	defer cancel()
 	for h.Leads() && !h.Suspended.Load() && h.Revision.Load() < adm.Realm.View().Revision && process.Pause(ctx, realmnode.Retry) {
@@ -125,7 +125,7 @@ func (adm *Admin) awaitStores(ctx context.Context, name string) error {
 // realm than this server. The cluster may have other parts in it, and a store may be on its way.
 func (adm *Admin) knowsParts(ctx context.Context, t *route.Target) error {
 	var heard uint64
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		heard = svc.Revision()
 		svc.Stores(func(st store.Store) bool {
 			heard = max(heard, st.Sealed())

@@ -47,7 +47,7 @@ func (adm *Admin) workers(ctx context.Context) (all []worker, more uint64) {
 	for _, h := range adm.Services.All() {
 		var found []worker
 		var omitted uint64
-		if !h.Leads() || h.Group.Do(ctx, func(cluster.Now) { found, omitted = workersOf(h.Machine) }) != nil {
+		if !h.Leads() || h.Group.Do(ctx, func(cluster.Now) { found, omitted = workersOf(h.Core) }) != nil {
 			continue
 		}
 		all, more = append(all, found...), more+omitted
@@ -56,7 +56,7 @@ func (adm *Admin) workers(ctx context.Context) (all []worker, more uint64) {
 	return all, more
 }
 
-func workersOf(svc *service.Service) (found []worker, omitted uint64) {
+func workersOf(svc *service.Core) (found []worker, omitted uint64) {
 	for _, id := range svc.Dispatched() {
 		d, ok := svc.Durable(id)
 		if !ok {

@@ -70,7 +70,7 @@ func (l *Links) serve(stream grpc.ServerStream) error {
 	defer cancel(nil)
 	// The source must ask for the position again after a load, and under the next leader. Both end a publisher.
 	keeping := &service.Publisher{ID: l.Process.NextID(), Ended: func(perdurepb.Reason) { in.out.End(cluster.ErrNotLeader) }}
-	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Drop(keeping) })
+	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Core.Drop(keeping) })
 	if err := in.open(ctx, keeping); err != nil {
 		return t.StreamEnd(stream.Context(), err)
 	}
@@ -91,7 +91,7 @@ func (in *inbound) open(ctx context.Context, keeping *service.Publisher) error {
 		return f
 	}
 	var kept error
-	if err := t.Do(ctx, func(svc *service.Service) { kept = svc.Keep(keeping) }); err != nil {
+	if err := t.Do(ctx, func(svc *service.Core) { kept = svc.Keep(keeping) }); err != nil {
 		return err
 	}
 	return kept

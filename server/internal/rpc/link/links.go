@@ -38,7 +38,7 @@ type Links struct {
 
 	mu struct {
 		sync.Mutex
-		sources map[*hosted.Service]*source // only Run changes the map; it never changes a source
+		sources map[*hosted.Member]*source // only Run changes the map; it never changes a source
 	}
 }
 
@@ -51,7 +51,7 @@ type source struct {
 // New returns Links, and offers their stream to other servers. Call it before the relay serves.
 func New(o Options) *Links {
 	l := &Links{Options: o, ways: ways{to: map[uint64]*way{}, leaders: map[uint64]uint64{}}}
-	l.mu.sources, l.holds.byHolder = map[*hosted.Service]*source{}, map[uint64]*hold{}
+	l.mu.sources, l.holds.byHolder = map[*hosted.Member]*source{}, map[uint64]*hold{}
 	o.Relay.OfferToServers(serviceName, methodName, l.serve)
 	return l
 }
@@ -111,12 +111,12 @@ func (l *Links) follow(ctx context.Context, v *catalog.View) bool {
 }
 
 // leads reports whether a service leads. One whose disk hangs may not have heard of its successor.
-func (l *Links) leads(h *hosted.Service) bool {
+func (l *Links) leads(h *hosted.Member) bool {
 	return h.Leads() && !l.Process.Fitness.Hangs(h.Cluster)
 }
 
 // revise returns the pairs of a cluster in a view. Those of old continue if the view still has them. old may be nil.
-func (l *Links) revise(ctx context.Context, h *hosted.Service, old *source, v *catalog.View, c *catalog.ClusterView) *source {
+func (l *Links) revise(ctx context.Context, h *hosted.Member, old *source, v *catalog.View, c *catalog.ClusterView) *source {
 	left := map[ends]*pair{}
 	if old != nil {
 		for _, p := range old.pairs {

@@ -45,7 +45,7 @@ func endsOf(p *catalog.PairView) ends { return ends{p.From.StoreID, p.From.Store
 type pair struct {
 	ends
 	links   *Links
-	service *hosted.Service
+	service *hosted.Member
 	wake    process.Signal
 	stop    context.CancelFunc
 	health  health
@@ -61,7 +61,7 @@ type pair struct {
 	settlers sync.WaitGroup
 }
 
-func (l *Links) start(ctx context.Context, h *hosted.Service, e ends) *pair {
+func (l *Links) start(ctx context.Context, h *hosted.Member, e ends) *pair {
 	p := &pair{
 		ends: e, links: l, service: h, wake: process.NewSignal(),
 		sender: forward.NewSender(e.store, e.to), settled: make(chan submit.Outcome[store.Result], 1),
@@ -75,7 +75,7 @@ func (l *Links) start(ctx context.Context, h *hosted.Service, e ends) *pair {
 // run opens one stream after the other, until ctx ends.
 func (p *pair) run(ctx context.Context) {
 	defer p.settlers.Wait()
-	defer p.service.Group.Go(func(cluster.Now) { p.service.Machine.Unwatch(&p.watcher) })
+	defer p.service.Group.Go(func(cluster.Now) { p.service.Core.Unwatch(&p.watcher) })
 	for redirected := false; ctx.Err() == nil; {
 		v, changed := p.links.Realm.Watch()
 		defined := v.Pair(p.from, p.to)
@@ -98,7 +98,7 @@ func (p *pair) run(ctx context.Context) {
 // idle reports whether the pair has no backlog.
 func (p *pair) idle(ctx context.Context) (idle bool) {
 	err := p.service.Group.Do(ctx, func(cluster.Now) {
-		outlet, ok := p.service.Machine.Outlet(p.store, p.to)
+		outlet, ok := p.service.Core.Outlet(p.store, p.to)
 		idle = ok && outlet.Pending().Len() == 0
 	})
 	return err == nil && idle
@@ -178,7 +178,7 @@ func (p *pair) step(ctx context.Context, o *outbound, destination uint64) (more 
 
 // next asks the sender in a turn of the group, and watches the outlet from then on.
 func (p *pair) next(ctx context.Context) (next forward.Step, err error) {
-	svc, leads := p.service.Machine, false
+	svc, leads := p.service.Core, false
 	err = p.service.Group.Do(ctx, func(cluster.Now) {
 		if _, leads = svc.Leads(); !leads {
 			return

@@ -53,17 +53,17 @@ func (l *Links) Pairs(ctx context.Context) (states []State) {
 }
 
 // describe appends the states of some pairs of a service, in a turn of its group.
-func describe(states []State, v *catalog.View, h *hosted.Service, pairs []*pair, now cluster.Now) []State {
-	term, leads := h.Machine.Leads()
+func describe(states []State, v *catalog.View, h *hosted.Member, pairs []*pair, now cluster.Now) []State {
+	term, leads := h.Core.Leads()
 	for _, p := range pairs {
 		defined := v.Pair(p.from, p.to)
-		outlet, deployed := h.Machine.Outlet(p.store, p.to)
+		outlet, deployed := h.Core.Outlet(p.store, p.to)
 		if !leads || !deployed || defined == nil || endsOf(defined) != p.ends {
 			continue
 		}
 		s := State{
 			Link: defined.Link, From: p.from, To: p.to, Cluster: defined.From.Cluster, Term: term, Paused: p.links.paused(defined),
-			Backlog: outlet.Pending().Len(), BacklogBytes: h.Machine.Size(outlet.Durable), Forwarded: outlet.Forwarded(),
+			Backlog: outlet.Pending().Len(), BacklogBytes: h.Core.Size(outlet.Durable), Forwarded: outlet.Forwarded(),
 			Position: outlet.Confirmed(), Progress: p.health.progress(),
 		}
 		if s.Paused {
@@ -105,11 +105,11 @@ func (l *Links) Arrivals(ctx context.Context) (arrivals []Arrival) {
 			continue
 		}
 		_ = h.Group.Do(ctx, func(cluster.Now) { // on an error, its pairs are missing
-			term, leads := h.Machine.Leads()
+			term, leads := h.Core.Leads()
 			for i := range c.Stores {
-				if st, ok := h.Machine.Store(c.Stores[i].ID); ok && leads {
+				if st, ok := h.Core.Store(c.Stores[i].ID); ok && leads {
 					for _, p := range c.Stores[i].Incoming {
-						arrivals = append(arrivals, Arrival{p.Link, p.From.Store, p.To.Store, term, h.Machine.Unwanted(st, p.From.Store)})
+						arrivals = append(arrivals, Arrival{p.Link, p.From.Store, p.To.Store, term, h.Core.Unwanted(st, p.From.Store)})
 					}
 				}
 			}

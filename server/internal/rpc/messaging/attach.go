@@ -166,7 +166,7 @@ func (p *subscribeStream) durable(ctx context.Context, open *perdurepb.Subscribe
 		return d, false, err
 	}
 	found, deleted, resumes := false, false, false
-	look := func(svc *service.Service) {
+	look := func(svc *service.Core) {
 		var v store.Durable
 		if v, found = svc.DurableByName(t.Store.ID, name); found {
 			d = durableInfo{
@@ -310,7 +310,7 @@ func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit disp
 	t := p.target
 	var attachErr error
 	var now uint64 // the lineage
-	attach := func(svc *service.Service) {
+	attach := func(svc *service.Core) {
 		if now = p.lineage(svc, d.id); p.waitedIn != 0 && p.waitedIn != now {
 			attachErr = cluster.ErrNotLeader // the client must learn the new lineage on another stream
 			return
@@ -329,7 +329,7 @@ func (p *subscribeStream) attach(ctx context.Context, d durableInfo, credit disp
 		}
 	}
 	if d.kind == durable.KindStandard {
-		defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Unclaim(p.sub) })
+		defer t.Service.Group.Go(func(cluster.Now) { t.Service.Core.Unclaim(p.sub) })
 		if p.sub.Attach, err = p.replicateAttachment(ctx, d); err != nil {
 			return 0, err
 		}
@@ -350,7 +350,7 @@ func (p *subscribeStream) replicateAttachment(ctx context.Context, d durableInfo
 		return takeTurn(ctx, t, p.sub)
 	}
 	claimed := false
-	if err := t.Do(ctx, func(svc *service.Service) { claimed = svc.Claim(p.sub) }); err != nil {
+	if err := t.Do(ctx, func(svc *service.Core) { claimed = svc.Claim(p.sub) }); err != nil {
 		return 0, err
 	}
 	if !claimed {
@@ -362,7 +362,7 @@ func (p *subscribeStream) replicateAttachment(ctx context.Context, d durableInfo
 
 // lineage returns the lineage of a durable, in a turn of the group. The first call also notes the lasting
 // one, so that the client gets both of the same moment.
-func (p *subscribeStream) lineage(svc *service.Service, durable uint64) uint64 {
+func (p *subscribeStream) lineage(svc *service.Core, durable uint64) uint64 {
 	if d, ok := svc.Durable(durable); ok && p.lasting == 0 {
 		p.lasting = svc.LastingLineage(p.target.Place(), d)
 	}

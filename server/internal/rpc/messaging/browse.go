@@ -166,7 +166,7 @@ func (b *browsing) run(ctx context.Context) error {
 // those with which the browser began.
 func (b *browsing) look(ctx context.Context) (found []store.Found, next message.ID, err error) {
 	t, name := b.target, b.request.GetDurable()
-	turn := t.Do(ctx, func(svc *service.Service) {
+	turn := t.Do(ctx, func(svc *service.Core) {
 		st, ok := svc.Store(t.Store.ID)
 		if !ok {
 			err = fault.Newf(perdurepb.Reason_REASON_NO_LEADER, "cluster %s does not have store %s yet, or not any more; try again", t.Cluster.Name, t.Store.Name)

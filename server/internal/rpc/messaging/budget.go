@@ -81,7 +81,7 @@ func (b *budgets) admit(ctx context.Context, t *route.Target, d claimant, own cr
 		open = slices.DeleteFunc(open, creation.hasEnded)
 		var exists bool
 		var now, with, others message.Cost
-		if err := t.Do(ctx, func(svc *service.Service) {
+		if err := t.Do(ctx, func(svc *service.Core) {
 			_, exists = svc.DurableByName(t.Store.ID, d.name)
 			if exists = exists && !d.changes; !exists {
 				now, with, others = svc.MatchingWith(t.Store.ID, d.matcher)
@@ -152,7 +152,7 @@ func (p *publishStream) checkMatching(ctx context.Context, batches [][]byte, int
 	stepsOf, h := map[string]int{}, p.target.Service
 	if err := p.liveness.Hold(func() error {
 		return h.Group.Do(ctx, func(cluster.Now) { // the log decides whether a store has moved
-			for name, cost := range h.Machine.MatchingCosts {
+			for name, cost := range h.Core.MatchingCosts {
 				stepsOf[name] = min(cost.Steps, message.MaxMatchSteps) // a store beyond its budget keeps working
 			}
 		})

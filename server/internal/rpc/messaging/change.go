@@ -93,7 +93,7 @@ func (msg *Messaging) change(ctx context.Context, t *route.Target, m *perdurepb.
 
 // changeable describes a durable, or returns why no program can change it.
 func changeable(ctx context.Context, t *route.Target, name string) (id uint64, d *perdurepb.DurableInfo, err error) {
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.Do(ctx, func(svc *service.Core) {
 		if v, ok := svc.DurableByName(t.Store.ID, name); ok {
 			id, d = v.ID(), t.Describe(svc, v)
 		}

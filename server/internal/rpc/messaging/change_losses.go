@@ -35,7 +35,7 @@ const changeTries = 4
 func (msg *Messaging) proposeKeeping(ctx context.Context, t *route.Target, claim claimant, c *statepb.ChangeDurable) error {
 	for try := 1; ; try++ {
 		var refused error
-		if err := t.Do(ctx, func(svc *service.Service) { c.Judged, refused = judgeChange(svc, t, c) }); err != nil {
+		if err := t.Do(ctx, func(svc *service.Core) { c.Judged, refused = judgeChange(svc, t, c) }); err != nil {
 			return err
 		}
 		if refused != nil {
@@ -49,7 +49,7 @@ func (msg *Messaging) proposeKeeping(ctx context.Context, t *route.Target, claim
 }
 
 // judgeChange returns the condition under which a change deletes nothing, or an error if it deletes messages now.
-func judgeChange(svc *service.Service, t *route.Target, c *statepb.ChangeDurable) (*statepb.Judged, error) {
+func judgeChange(svc *service.Core, t *route.Target, c *statepb.ChangeDurable) (*statepb.Judged, error) {
 	d, ok := svc.Durable(c.Durable)
 	if !ok {
 		return nil, nil // the state machine reports it
@@ -79,7 +79,7 @@ func judgeChange(svc *service.Service, t *route.Target, c *statepb.ChangeDurable
 }
 
 // storeName names a store for dead letters, or returns "" for 0.
-func storeName(svc *service.Service, id uint64) string {
+func storeName(svc *service.Core, id uint64) string {
 	if s, ok := svc.Store(id); ok {
 		return s.Name()
 	}

@@ -79,7 +79,7 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 		}
 	}
 	var wrong error
-	err := p.target.Do(ctx, func(svc *service.Service) {
+	err := p.target.Do(ctx, func(svc *service.Core) {
 		for i, k := range all {
 			d, err := keyedDurable(of[i], svc, k.durable)
 			if err == nil {
@@ -99,7 +99,7 @@ func (p *publishStream) keys(ctx context.Context, m *perdurepb.Transaction, t *t
 func (p *publishStream) conditionOnKey(d store.Durable, c *perdurepb.Transaction_Condition, t *transaction) error {
 	revision := c.GetLastId()
 	if c.GetLineage() != 0 {
-		svc := p.target.Service.Machine
+		svc := p.target.Service.Core
 		if svc.Lineage(p.target.Place(), d.Store()) != c.GetLineage() {
 			return fault.Newf(perdurepb.Reason_REASON_CONFLICT, "the version of key %q is from another history of its store: a saved state was loaded, or the store began anew; read the key again", c.GetKey())
 		}

@@ -54,7 +54,7 @@ func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeR
 	holders := m.GetHolders()[:min(len(m.GetHolders()), 1+streaming.MaxClosed)]
 	var gone bool // an earlier attempt has deleted it
 	var refused *fault.Fault
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		d, ok := svc.Durable(id)
 		if name := m.GetDurable(); name != "" && (t.Store.MovedFrom != 0 || svc.LoadOf(t.Store.ID) != 0) {
 			// A load gives the durables other ids, and the client may know only an earlier one.
@@ -99,7 +99,7 @@ func unsubscribe(ctx context.Context, t *route.Target, m *perdurepb.UnsubscribeR
 }
 
 // leased reports whether a worker without a stream holds messages of a durable.
-func leased(svc *service.Service, d store.Durable) (found bool) {
+func leased(svc *service.Core, d store.Durable) (found bool) {
 	svc.Machine.Leases(d, 0, ^message.ID(0), func(x store.Lease) { found = found || store.IsLease(x.ID) && x.For > 0 })
 	return found
 }

@@ -68,7 +68,7 @@ func rawSize(batch []byte) int {
 
 func (f *feed) wait(begins bool) {
 	h := f.target.Service
-	h.Group.Go(func(now cluster.Now) { h.Machine.StopClock(f.clock, begins, now) })
+	h.Group.Go(func(now cluster.Now) { h.Core.StopClock(f.clock, begins, now) })
 }
 
 // hearRelay takes the field relay_waits of a frame. It returns after the turn, so such frames cannot pile up.
@@ -83,7 +83,7 @@ func (f *feed) hearRelay(ctx context.Context, waits bool) error {
 func (f *feed) setRelayWaits(waits bool, now cluster.Now) {
 	if waits != f.relayWaits && !f.closed {
 		f.relayWaits = waits
-		f.target.Service.Machine.StopClock(f.clock, waits, now)
+		f.target.Service.Core.StopClock(f.clock, waits, now)
 	}
 }
 

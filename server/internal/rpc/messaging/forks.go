@@ -26,7 +26,7 @@ type crossing struct {
 }
 
 // cross decides whether a session from another epoch continues. It runs in a turn of the group.
-func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdurepb.PublishOpen, opened *perdurepb.PublishOpened) crossing {
+func (p *publishStream) cross(svc *service.Core, st store.Store, open *perdurepb.PublishOpen, opened *perdurepb.PublishOpened) crossing {
 	t, epoch, same := p.target, uint16(open.GetEpoch()), open.GetLineage() == opened.Lineage
 	fork, forked := st.ForkAfter(epoch)
 	empty := fork.Last == 0 && fork.LastSession == 0 // so the lineage does not matter
@@ -44,7 +44,7 @@ func (p *publishStream) cross(svc *service.Service, st store.Store, open *perdur
 }
 
 // outlastsRestore reports whether a restored file has brought the publisher's session, and the publisher can continue where that ends.
-func outlastsRestore(svc *service.Service, st store.Store, open *perdurepb.PublishOpen) bool {
+func outlastsRestore(svc *service.Core, st store.Store, open *perdurepb.PublishOpen) bool {
 	session, known := svc.Session(open.GetSession())
 	if !known || !st.RestoredFrom(uint16(open.GetEpoch())) {
 		return false

@@ -168,9 +168,9 @@ func serveReplies[T any](p *repliesStream, out *streaming.Outbox[T], take func(c
 	keeping := &service.Publisher{ID: msg.Process.NextID(), Ended: func(why perdurepb.Reason) {
 		cancel(msg.ending(why, "passing replies of store "+t.Store.Name))
 	}}
-	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Drop(keeping) })
+	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Core.Drop(keeping) })
 	var refused error
-	if err := t.Do(ctx, func(svc *service.Service) { refused = svc.Keep(keeping) }); err != nil {
+	if err := t.Do(ctx, func(svc *service.Core) { refused = svc.Keep(keeping) }); err != nil {
 		return err
 	}
 	if refused != nil {

@@ -69,8 +69,8 @@ func (msg *Messaging) Join(stream perdurepb.Messages_JoinServer) error {
 	defer release()
 	t.Service.Group.Go(func(cluster.Now) {
 		j := p.roster.Join
-		p.resumes = t.Service.Machine.Roster(store.RosterName{Lock: j.Lock, Name: j.Name}).Ordinal(j.Member) > 0
-		if err := t.Service.Machine.JoinRoster(&p.roster); err != nil {
+		p.resumes = t.Service.Core.Roster(store.RosterName{Lock: j.Lock, Name: j.Name}).Ordinal(j.Member) > 0
+		if err := t.Service.Core.JoinRoster(&p.roster); err != nil {
 			p.forget()
 			p.out.End(err)
 		}
@@ -193,7 +193,7 @@ func (p *joinStream) scheduleLeave() { p.target.Service.Group.Go(func(cluster.No
 
 // leave does the work of scheduleLeave, in a turn of the group.
 func (p *joinStream) leave() {
-	p.target.Service.Machine.LeaveRoster(&p.roster, func() { p.out.End(io.EOF) })
+	p.target.Service.Core.LeaveRoster(&p.roster, func() { p.out.End(io.EOF) })
 }
 
 func (p *joinStream) send([]struct{}) error {

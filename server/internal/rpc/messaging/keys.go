@@ -52,7 +52,7 @@ func (msg *Messaging) openKeyed(ctx context.Context, t *route.Target, name strin
 	var d store.Durable
 	o := &perdurepb.KeysOpened{Server: msg.Process.Name, Store: t.Store.Name, Durable: name}
 	unbroken := false // the store has lost nothing since the client knew it
-	look := func(svc *service.Service) {
+	look := func(svc *service.Core) {
 		var found bool
 		o.Lineage = t.StoreLineage(svc)
 		if st, ok := svc.Store(t.Store.ID); ok {
@@ -93,7 +93,7 @@ func notKeyed(name string, kind durable.Kind) error {
 }
 
 // keyedDurable returns a durable that has keys. It runs in a turn of the group.
-func keyedDurable(t *route.Target, svc *service.Service, name string) (store.Durable, error) {
+func keyedDurable(t *route.Target, svc *service.Core, name string) (store.Durable, error) {
 	if name == "" {
 		name = t.Endpoint.DefaultDurable
 	}
@@ -143,7 +143,7 @@ func (msg *Messaging) getKeys(ctx context.Context, t *route.Target, m *perdurepb
 	found := make([]store.Value, len(m.GetKeys()))
 	for range changedMost {
 		var none error
-		err := t.Do(ctx, func(svc *service.Service) {
+		err := t.Do(ctx, func(svc *service.Core) {
 			var d store.Durable
 			if d, none = keyedDurable(t, svc, m.GetDurable()); none != nil {
 				return
@@ -192,7 +192,7 @@ type keyReader struct {
 
 func (msg *Messaging) keyReader(ctx context.Context, t *route.Target, name string) keyReader {
 	alive := func(b *store.Batch, most uint64) (runs []store.Range) {
-		_ = t.Do(ctx, func(svc *service.Service) { // without an answer, the values are read one by one
+		_ = t.Do(ctx, func(svc *service.Core) { // without an answer, the values are read one by one
 			if d, err := keyedDurable(t, svc, name); err == nil && d.Pending().Len() <= most {
 				d.Pending().Runs(b.First, b.Last(), func(id message.ID, n uint64) bool {
 					runs = append(runs, store.Range{First: id, Last: id + message.ID(n) - 1})

@@ -29,7 +29,7 @@ func (p *subscribeStream) refuseLocal(ctx context.Context) error {
 	var process uint64
 	var sessions []uint64
 	refused := false
-	err := p.target.Do(ctx, func(svc *service.Service) {
+	err := p.target.Do(ctx, func(svc *service.Core) {
 		if p.noLocal {
 			process, sessions = p.sub.Process, svc.RefuseLocal(p.sub)
 		}

@@ -10,7 +10,7 @@ import (
 func (p *subscribeStream) deliverMoved(read *cutter, d *service.Delivery) error {
 	var moved service.Delivery
 	var some bool
-	if err := p.target.Do(p.stream.Context(), func(svc *service.Service) { moved, some = svc.Relocate(p.sub.ID, *d) }); err != nil || !some {
+	if err := p.target.Do(p.stream.Context(), func(svc *service.Core) { moved, some = svc.Relocate(p.sub.ID, *d) }); err != nil || !some {
 		return err
 	}
 	if moved.Batch.Index == d.Batch.Index {

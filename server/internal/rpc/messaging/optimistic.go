@@ -34,7 +34,7 @@ func (p *publishStream) conditionOnRoutes(ctx context.Context, c *perdurepb.Tran
 		return nil
 	}
 	var wrong error
-	err = p.target.Do(ctx, func(svc *service.Service) {
+	err = p.target.Do(ctx, func(svc *service.Core) {
 		d, err := keyedDurable(of, svc, c.GetDurable())
 		if err == nil {
 			err = p.conditionOnKey(d, c, t)

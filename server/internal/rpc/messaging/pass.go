@@ -42,7 +42,7 @@ func (p *publishStream) pass(ctx context.Context, m *perdurepb.PublishFrame) err
 		p.out.Put(published{sequence: sequence, attempt: attempt, refused: refused, result: store.Result{Code: store.Corrupt}})
 		return nil
 	}
-	svc := p.target.Service.Machine
+	svc := p.target.Service.Core
 	passing := service.Passing{Store: p.target.Store.ID, Process: p.keeping.Process, Data: batch, Batch: b}
 	p.target.Service.Group.Go(func(now cluster.Now) {
 		handed, missed, err := svc.Pass(passing, now)

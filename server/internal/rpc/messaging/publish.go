@@ -142,7 +142,7 @@ func (p *publishStream) open(ctx context.Context, open *perdurepb.PublishOpen) (
 	_, opened.Term = t.Service.Group.Leader()
 	var epoch uint16
 	var crossed crossing
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		p.clock.group = t.Service.Group
 		st, ok := svc.Store(t.Store.ID)
 		if !ok {
@@ -190,7 +190,7 @@ func (p *publishStream) join(ctx context.Context, opened *perdurepb.PublishOpene
 	var joined error
 	known := p.session == 0
 	var refusing []uint64
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		if p.session != 0 {
 			view, known = svc.Session(p.session)
 			known = known && view.Store == t.Store.ID
@@ -229,7 +229,7 @@ func (p *publishStream) onLeadershipLost(why perdurepb.Reason) {
 }
 
 func (p *publishStream) close() {
-	p.target.Service.Group.Go(func(cluster.Now) { p.target.Service.Machine.Drop(&p.keeping) })
+	p.target.Service.Group.Go(func(cluster.Now) { p.target.Service.Core.Drop(&p.keeping) })
 }
 
 // receive proposes what the client sends, and returns why the stream ends.
@@ -531,7 +531,7 @@ func (p *publishStream) nameLimits(e *perdurepb.Error, durable uint64) {
 		return
 	}
 	var rules *statepb.Rules
-	err := p.target.Do(p.stream.Context(), func(svc *service.Service) {
+	err := p.target.Do(p.stream.Context(), func(svc *service.Core) {
 		if d, ok := svc.Durable(durable); ok {
 			rules = d.Rules()
 		}

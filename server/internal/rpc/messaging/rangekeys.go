@@ -35,7 +35,7 @@ func (r *keyRange) run(ctx context.Context) error {
 	r.queue.reader = &r.read
 	defer r.queue.close()
 	var err error
-	if turn := r.target.Do(ctx, func(svc *service.Service) { err = r.begin(svc) }); turn != nil {
+	if turn := r.target.Do(ctx, func(svc *service.Core) { err = r.begin(svc) }); turn != nil {
 		return turn
 	}
 	if err != nil {
@@ -56,7 +56,7 @@ func (r *keyRange) run(ctx context.Context) error {
 }
 
 // begin opens the cursor, in a turn of the group.
-func (r *keyRange) begin(svc *service.Service) error {
+func (r *keyRange) begin(svc *service.Core) error {
 	m, o, log := r.request, r.opened, r.target.Service.Log
 	d, err := keyedDurable(r.target, svc, o.GetDurable())
 	if err != nil {
@@ -83,7 +83,7 @@ func (r *keyRange) outdated() error {
 func (r *keyRange) look(ctx context.Context, n int) (err error) {
 	var page []store.Value
 	passed, from, next := r.queue.position(), r.queue.next, ""
-	turn := r.target.Do(ctx, func(svc *service.Service) {
+	turn := r.target.Do(ctx, func(svc *service.Core) {
 		if !r.cursor.Valid() || r.target.StoreLineage(svc) != r.opened.GetLineage() {
 			err = r.outdated()
 			return

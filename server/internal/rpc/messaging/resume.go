@@ -38,7 +38,7 @@ func (p *subscribeStream) supersede(ctx context.Context, open *perdurepb.Subscri
 	}
 	var refused error
 	if err := p.target.Service.Group.Do(ctx, func(now cluster.Now) {
-		refused = p.target.Service.Machine.Supersede(p.sub, h.GetClosed(), now)
+		refused = p.target.Service.Core.Supersede(p.sub, h.GetClosed(), now)
 	}); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func heldOf(h *perdurepb.Holder) ([]service.Held, error) {
 
 // resume lets a subscriber that attaches now keep its messages, if their ids still name the same
 // deliveries. lineage is that of the durable. It runs in a turn of the group.
-func (p *subscribeStream) resume(svc *service.Service, lineage uint64) {
+func (p *subscribeStream) resume(svc *service.Core, lineage uint64) {
 	r := p.resumes
 	if p.resumes = nil; r == nil || p.waitedIn != 0 || r.lineage != lineage && (r.lasting == 0 || r.lasting != p.lasting) {
 		return
@@ -85,7 +85,7 @@ func (p *subscribeStream) end(ctx context.Context, err error) {
 	// A client that resumes may give up a stream before it has learnt that the stream is open.
 	interrupted, heard := p.messaging.Relay.Interrupted(ctx, err), p.heard.Load()
 	silent := err != nil && fault.Of(err).Reason == perdurepb.Reason_REASON_CLIENT_TIMEOUT
-	svc := p.target.Service.Machine
+	svc := p.target.Service.Core
 	p.target.Service.Group.Go(func(now cluster.Now) {
 		switch svc.Withdraw(p.sub); {
 		case silent:

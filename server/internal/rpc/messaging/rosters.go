@@ -20,7 +20,7 @@ func (msg *Messaging) ListRosters(ctx context.Context, m *perdurepb.ListRostersR
 	t, err := msg.Finder.FreshTarget(ctx, m.GetEndpoint(), 0)
 	var r *perdurepb.ListRostersResponse
 	if err == nil {
-		err = t.Do(ctx, func(svc *service.Service) {
+		err = t.Do(ctx, func(svc *service.Core) {
 			r = listRosters(svc, store.RosterName{Lock: m.GetLocks(), Name: m.GetFrom()})
 		})
 	}
@@ -31,7 +31,7 @@ func (msg *Messaging) ListRosters(ctx context.Context, m *perdurepb.ListRostersR
 }
 
 // listRosters returns a page of groups or locks. It includes groups that have only unfinished work.
-func listRosters(svc *service.Service, from store.RosterName) *perdurepb.ListRostersResponse {
+func listRosters(svc *service.Core, from store.RosterName) *perdurepb.ListRostersResponse {
 	page, found, members := &perdurepb.ListRostersResponse{}, map[string]*perdurepb.Roster{}, 0
 	svc.Rosters(from, func(r *store.Roster) bool {
 		if members >= listedMembers {
@@ -79,7 +79,7 @@ func (msg *Messaging) ReleaseGroup(ctx context.Context, m *perdurepb.ReleaseGrou
 	}
 	var released uint64
 	done := make(chan error, 1)
-	err = t.Do(ctx, func(svc *service.Service) {
+	err = t.Do(ctx, func(svc *service.Core) {
 		if r := svc.Roster(store.RosterName{Name: m.GetGroup()}); r != nil {
 			done <- fault.Newf(perdurepb.Reason_REASON_CONFLICT, "%v has members, which may be working on its messages; stop them first", r.RosterName)
 			return

@@ -42,10 +42,10 @@ func (p *subscribeStream) attachInTurn(ctx context.Context, turn *perdurepb.Turn
 	var refused error
 	var now uint64 // the lineage
 	if err := t.Service.Group.Do(ctx, func(at cluster.Now) {
-		logged, _ := t.Service.Machine.Time()
+		logged, _ := t.Service.Core.Time()
 		x.Since = cmp.Or(turn.GetSince(), max(logged, at.Wall))
-		waits, refused = t.Service.Machine.Wait(x)
-		now = p.lineage(t.Service.Machine, d.id)
+		waits, refused = t.Service.Core.Wait(x)
+		now = p.lineage(t.Service.Core, d.id)
 	}); err != nil {
 		return 0, 0, err
 	}
@@ -78,7 +78,7 @@ func takeTurn(ctx context.Context, t *route.Target, sub *service.Subscription) (
 	defer cancel()
 	var r store.Result
 	done := make(chan error, 1)
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		if !svc.TakeTurn(sub, func(result store.Result, err error) { r = result; done <- err }) {
 			done <- service.ErrForceClosed // its client waits again
 		}

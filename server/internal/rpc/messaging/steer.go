@@ -39,7 +39,7 @@ func (p *subscribeStream) steer(ctx context.Context, m *perdurepb.Steer) (*servi
 	s := &service.Steer{Shift: m.GetShift(), Now: asks, Done: func(none bool) {
 		answer.None = none
 		if asks {
-			answer.Glance = p.messaging.Virtual.QueueState(p.target, p.target.Service.Machine, p.sub.Durable)
+			answer.Glance = p.messaging.Virtual.QueueState(p.target, p.target.Service.Core, p.sub.Durable)
 		}
 		p.out.Put(delivered{steered: answer})
 	}}

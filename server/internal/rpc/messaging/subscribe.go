@@ -172,9 +172,9 @@ func (p *subscribeStream) ended(why perdurepb.Reason, durable string) {
 func (p *subscribeStream) detach() {
 	t := p.target
 	t.Service.Group.Go(func(cluster.Now) {
-		t.Service.Machine.Withdraw(p.sub)
-		t.Service.Machine.Detach(p.sub.ID)
-		t.Service.Machine.Unsteer(p.sub)
+		t.Service.Core.Withdraw(p.sub)
+		t.Service.Core.Detach(p.sub.ID)
+		t.Service.Core.Unsteer(p.sub)
 	})
 }
 
@@ -224,8 +224,8 @@ func (p *subscribeStream) leave(ids []uint64) error {
 	}
 	h := p.target.Service
 	h.Group.Go(func(cluster.Now) {
-		h.Machine.Withdraw(p.sub)
-		h.Machine.Leave(p.sub.ID, begun)
+		h.Core.Withdraw(p.sub)
+		h.Core.Leave(p.sub.ID, begun)
 	})
 	return nil
 }
@@ -265,7 +265,7 @@ func (p *subscribeStream) take(ctx context.Context, m *perdurepb.SubscribeReques
 	if err != nil {
 		return err
 	}
-	svc, settles, c := p.target.Service.Machine, m.GetSettle() != nil, m.GetCredit()
+	svc, settles, c := p.target.Service.Core, m.GetSettle() != nil, m.GetCredit()
 	p.target.Service.Group.Go(func(now cluster.Now) {
 		<-p.posted
 		if settles {

@@ -144,7 +144,7 @@ func (p *takeStream) open(ctx context.Context) error {
 	for {
 		var refused error
 		var id uint64
-		if err := t.Do(ctx, func(svc *service.Service) { id, refused = p.attach(svc) }); err != nil {
+		if err := t.Do(ctx, func(svc *service.Core) { id, refused = p.attach(svc) }); err != nil {
 			return err // the turn may still come
 		}
 		if refused != nil || p.lineage != 0 {
@@ -161,7 +161,7 @@ func (p *takeStream) open(ctx context.Context) error {
 }
 
 // attach opens the taker and sets the lineage, unless the durable has none yet. It runs in a turn of the group.
-func (p *takeStream) attach(svc *service.Service) (id uint64, err error) {
+func (p *takeStream) attach(svc *service.Core) (id uint64, err error) {
 	t, name := p.target, p.first.GetDurable()
 	d, ok := svc.DurableByName(t.Store.ID, name)
 	switch {
@@ -189,7 +189,7 @@ func (p *takeStream) close() {
 	h := p.target.Service
 	h.Group.Go(func(now cluster.Now) {
 		p.feed.close(now) // the leases outlast the stream
-		h.Machine.CloseTaker(p.taker, unanswered)
+		h.Core.CloseTaker(p.taker, unanswered)
 	})
 }
 
@@ -236,7 +236,7 @@ func (p *takeStream) post(ctx context.Context, m *perdurepb.TakeRequest) error {
 	h := p.target.Service
 	h.Group.Go(func(now cluster.Now) {
 		p.posted.Release(1)
-		h.Machine.Call(p.taker, call, now)
+		h.Core.Call(p.taker, call, now)
 	})
 	if weight <= lightCall {
 		return nil
@@ -472,7 +472,7 @@ func (p *takeStream) add(ctx context.Context, room meter.Grant, read *cutter, le
 	batch, err := p.feed.load(room, read, d, described)
 	if errors.Is(err, cluster.ErrCollected) { // compaction has moved the messages, or they were deleted
 		var moved service.Delivery
-		err := p.target.Do(ctx, func(svc *service.Service) { moved = svc.StillPending(p.taker.Durable, *d) })
+		err := p.target.Do(ctx, func(svc *service.Core) { moved = svc.StillPending(p.taker.Durable, *d) })
 		switch {
 		case err != nil:
 			return err

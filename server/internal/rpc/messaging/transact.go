@@ -228,7 +228,7 @@ func (p *publishStream) acked(ctx context.Context, m *perdurepb.Transaction, t *
 	}
 	var foreign error
 	var beyond *route.Target // whose endpoint does not reach the durable
-	err := p.target.Do(ctx, func(svc *service.Service) {
+	err := p.target.Do(ctx, func(svc *service.Core) {
 		t.head.Load = proto.Uint64(svc.LastLoad())
 		for i, a := range m.GetAcked() {
 			d, ok := svc.Durable(a.GetDurableId())

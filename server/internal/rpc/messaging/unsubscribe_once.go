@@ -54,7 +54,7 @@ type keyedDeletion struct {
 func (k keyedDeletion) choose(ctx context.Context) (id uint64, _ error) {
 	t, name := k.target, k.request.GetDurable()
 	var load string
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		load = fmt.Sprint(t.Cluster.ID, svc.LoadOf(t.Store.ID))
 		if d, ok := svc.DurableByName(t.Store.ID, name); ok && !d.Internal() {
 			id = d.ID()

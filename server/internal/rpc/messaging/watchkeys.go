@@ -153,7 +153,7 @@ func (w *keyWatch) run(ctx context.Context) error {
 		return w.replaced()
 	}
 	var behind error
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		if d, ok := svc.DurableByName(t.Store.ID, o.GetDurable()); ok {
 			w.watcher.Durable = d.ID()
 		}
@@ -164,8 +164,8 @@ func (w *keyWatch) run(ctx context.Context) error {
 		return err
 	}
 	w.watcher.Prefix, w.watcher.Wake = w.request.GetPrefix(), w.wake.Send
-	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Machine.Unwatch(&w.watcher) })
-	if err := t.Do(ctx, func(svc *service.Service) { svc.Watch(&w.watcher) }); err != nil {
+	defer t.Service.Group.Go(func(cluster.Now) { t.Service.Core.Unwatch(&w.watcher) })
+	if err := t.Do(ctx, func(svc *service.Core) { svc.Watch(&w.watcher) }); err != nil {
 		return err
 	}
 	if o.LastId = uint64(w.until); !w.request.GetOnce() {
@@ -268,7 +268,7 @@ func (w *keyWatch) wait(ctx context.Context, beat <-chan time.Time) error {
 func (w *keyWatch) heartbeat(ctx context.Context) error {
 	if w.watcher.Prefix != "" {
 		var after, last message.ID
-		if err := w.target.Do(ctx, func(*service.Service) { after, last = w.watcher.Unseen() }); err != nil {
+		if err := w.target.Do(ctx, func(*service.Core) { after, last = w.watcher.Unseen() }); err != nil {
 			return err
 		}
 		if last == 0 {
@@ -281,7 +281,7 @@ func (w *keyWatch) heartbeat(ctx context.Context) error {
 // look finds the next changes in a turn of the group. more is false if there are no others yet.
 func (w *keyWatch) look(ctx context.Context) (values []store.Value, more bool, err error) {
 	t := w.target
-	turn := t.Do(ctx, func(svc *service.Service) {
+	turn := t.Do(ctx, func(svc *service.Core) {
 		d, found := svc.DurableByName(t.Store.ID, w.opened.GetDurable())
 		if found {
 			svc.Use(d.ID())
@@ -411,7 +411,7 @@ func (w *keyWatch) value(ctx context.Context, f *store.Value) (*perdurepb.KeyedV
 			return v, err
 		}
 		var now store.Value
-		if err := w.target.Do(ctx, func(svc *service.Service) {
+		if err := w.target.Do(ctx, func(svc *service.Core) {
 			if d, ok := svc.Durable(w.watcher.Durable); ok && w.target.StoreLineage(svc) == w.opened.GetLineage() {
 				now, _ = d.Value([]byte(f.Key))
 			}

@@ -33,7 +33,7 @@ func (p *subscribeStream) stopAt(d *service.Delivery, cause error) error {
 
 // withhold gives a delivery back, and keeps the service from making further ones.
 func (p *subscribeStream) withhold(d service.Delivery) error {
-	return p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.Withhold(p.sub.ID, d) })
+	return p.target.Do(p.stream.Context(), func(svc *service.Core) { svc.Withhold(p.sub.ID, d) })
 }
 
 // deliverAgain ends the withholding.
@@ -42,7 +42,7 @@ func (p *subscribeStream) deliverAgain() error {
 	if err := p.stream.Send(&perdurepb.SubscribeResponse{Heartbeat: true}); err != nil { // the outbox was not idle, so it has sent none
 		return err
 	}
-	return p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.DeliverAgain(p.sub.ID) })
+	return p.target.Do(p.stream.Context(), func(svc *service.Core) { svc.DeliverAgain(p.sub.ID) })
 }
 
 // cutShort gives back the deliveries of a take from the nth on, because that one has failed with cause. It returns the
@@ -51,7 +51,7 @@ func (p *takeStream) cutShort(a service.Answer, n int, cause error) (*fault.Faul
 	if !errors.Is(cause, cluster.ErrDamaged) {
 		return nil, cause
 	}
-	err := p.target.Do(p.stream.Context(), func(svc *service.Service) { svc.WithholdTaken(p.taker, a.Lease, a.Deliveries[n:]) })
+	err := p.target.Do(p.stream.Context(), func(svc *service.Core) { svc.WithholdTaken(p.taker, a.Lease, a.Deliveries[n:]) })
 	if err != nil || n > 0 {
 		return nil, err
 	}

@@ -38,10 +38,10 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 				continue
 			}
 			err := h.Group.Do(ctx, func(cluster.Now) {
-				st, ok := h.Machine.Store(q.Store)
+				st, ok := h.Core.Store(q.Store)
 				names := slices.Clip(q.Names)
 				if q.Maps {
-					h.Machine.Durables(q.Store, func(d store.Durable) bool {
+					h.Core.Durables(q.Store, func(d store.Durable) bool {
 						if d.Kind() == durable.KindMap && !slices.Contains(q.Names, d.Name()) {
 							names = append(names, d.Name())
 						}
@@ -49,9 +49,9 @@ func (ed *Editor) localDynamicDurables(ctx context.Context, queries []madeQuery)
 					})
 				}
 				for _, name := range names {
-					if d, made := h.Machine.DurableByName(q.Store, name); ok && made && d.Dynamic() {
+					if d, made := h.Core.DurableByName(q.Store, name); ok && made && d.Dynamic() {
 						rules := translate.RealmRules(c, d.Rules())
-						rules.DiscardFailed = rules.MaxDeliveries > 0 && h.Machine.LetterStore(d) == 0
+						rules.DiscardFailed = rules.MaxDeliveries > 0 && h.Core.LetterStore(d) == 0
 						a.Made = append(a.Made, realm.Made{
 							Cluster: c.Name, Store: st.Name(), Name: name, Kind: translate.RealmKind(d.Kind()), Matcher: d.Matcher(), Key: rules.Key, Rules: rules.Text(),
 						})

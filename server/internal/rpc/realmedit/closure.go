@@ -44,7 +44,7 @@ func (ed *Editor) closeHere(ctx context.Context, c closing) ([]heldStores, error
 	for id, stores := range c.Stores {
 		for _, h := range ed.Services.Of(id) {
 			var level store.Level
-			if !h.Leads() || h.Group.Do(ctx, func(cluster.Now) { level = h.Machine.Level() }) != nil {
+			if !h.Leads() || h.Group.Do(ctx, func(cluster.Now) { level = h.Core.Level() }) != nil {
 				continue
 			}
 			if level >= store.LevelClose {

@@ -59,11 +59,11 @@ func (ed *Editor) heldHere(ctx context.Context, clusters []uint64) (held []heldS
 			stores := report.Stores(ctx, h)
 			found := heldStores{Cluster: id, Stores: stores}
 			if h.Group.Do(ctx, func(cluster.Now) {
-				m := h.Machine.Machine
+				m := h.Core.Machine
 				found.Level, found.Backlogs, found.Ages = m.StateLevel(), backlogs(m), ages(m)
 				found.Leaving = byDurable(m, func(d store.Durable) uint64 { return d.Condemned().Len() })
 				found.Following = byDurable(m, followsTemplate)
-				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Machine.Rejected(d.ID()) })
+				found.Rejected = byDurable(m, func(d store.Durable) uint64 { return h.Core.Rejected(d.ID()) })
 			}) != nil {
 				continue
 			}

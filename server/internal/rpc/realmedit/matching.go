@@ -18,7 +18,7 @@ func (ed *Editor) matchingHere(ctx context.Context, clusters []uint64) (map[stri
 	costs := map[string]message.Cost{}
 	for _, id := range clusters {
 		var found map[string]message.Cost
-		if h := ed.Services.LeaderHere(id); h != nil && h.Group.Do(ctx, func(cluster.Now) { found = maps.Collect(h.Machine.MatchingCosts) }) == nil {
+		if h := ed.Services.LeaderHere(id); h != nil && h.Group.Do(ctx, func(cluster.Now) { found = maps.Collect(h.Core.MatchingCosts) }) == nil {
 			maps.Copy(costs, found)
 		}
 	}

@@ -42,7 +42,7 @@ func (ed *Editor) roomHere(ctx context.Context, stores []string) (roomAnswer, er
 				continue
 			}
 			err := h.Group.Do(ctx, func(cluster.Now) {
-				if st, ok := h.Machine.Store(defined.ID); ok {
+				if st, ok := h.Core.Store(defined.ID); ok {
 					a.State[name] = st.Footprint() + st.LoadPeak()
 					_, a.Content[name] = st.Size()
 				}

@@ -41,11 +41,11 @@ func askAll[Q, A any](ctx context.Context, r *Recoverer, servers []catalog.Serve
 
 // onLeader calls f in a turn of the group, if this server leads the cluster of a store. A leader has applied the beginning of its era.
 func (r *Recoverer) onLeader(ctx context.Context, v *catalog.View, name string, f func(store.Store)) (leads bool, err error) {
-	return r.onLeaderService(ctx, v, name, func(_ *service.Service, st store.Store) { f(st) })
+	return r.onLeaderService(ctx, v, name, func(_ *service.Core, st store.Store) { f(st) })
 }
 
 // onLeaderService is onLeader with the service.
-func (r *Recoverer) onLeaderService(ctx context.Context, v *catalog.View, name string, f func(*service.Service, store.Store)) (leads bool, err error) {
+func (r *Recoverer) onLeaderService(ctx context.Context, v *catalog.View, name string, f func(*service.Core, store.Store)) (leads bool, err error) {
 	if v == nil {
 		return false, nil
 	}
@@ -59,8 +59,8 @@ func (r *Recoverer) onLeaderService(ctx context.Context, v *catalog.View, name s
 	}
 	err = h.Group.Do(ctx, func(cluster.Now) {
 		var it store.Store
-		if it, leads = h.Machine.Store(st.ID); leads {
-			f(h.Machine, it)
+		if it, leads = h.Core.Store(st.ID); leads {
+			f(h.Core, it)
 		}
 	})
 	return err == nil && leads, err

@@ -58,7 +58,7 @@ func (r *Recoverer) onDryRun(ctx context.Context, q dryRunRequest) (dryRunRespon
 	v := r.Realm.View()
 	a := dryRunResponse{Filtered: true, Born: map[message.ID]int64{}, LeftOut: map[string]map[string]uint64{}}
 	r.advanceTime(ctx, v, q.Store)
-	leads, err := r.onLeaderService(ctx, v, q.Store, func(svc *service.Service, st store.Store) {
+	leads, err := r.onLeaderService(ctx, v, q.Store, func(svc *service.Core, st store.Store) {
 		f := dryRun{targetFilter: newTargetFilter(svc, st, v), storeOptions: q.Options, response: &a}
 		for _, l := range q.Lost {
 			if st.Unsure(l) {

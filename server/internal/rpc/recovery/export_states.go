@@ -69,7 +69,7 @@ func (r *Recoverer) hasUnsavedCopy(ctx context.Context, v *catalog.View, name st
 			continue
 		}
 		if h.Group.Do(ctx, func(cluster.Now) {
-			for _, st := range h.Machine.Stats() {
+			for _, st := range h.Core.Stats() {
 				moved = moved || c.Store(st.ID) == nil && hasStore(v, name, st.Name)
 			}
 		}) != nil {

@@ -33,7 +33,7 @@ const (
 
 // targetFilter decides which targets of one store get each lost message. It is valid within one turn of the group.
 type targetFilter struct {
-	svc               *service.Service
+	svc               *service.Core
 	st                store.Store
 	time              store.StoreTime
 	queueStore        string // the store with the queues, if st belongs to a virtual host
@@ -42,7 +42,7 @@ type targetFilter struct {
 	queues            func() queueIndex
 }
 
-func newTargetFilter(svc *service.Service, st store.Store, v *catalog.View) *targetFilter {
+func newTargetFilter(svc *service.Core, st store.Store, v *catalog.View) *targetFilter {
 	messages, letters := virtualHostStores(v, st.Name())
 	return &targetFilter{
 		svc:               svc,

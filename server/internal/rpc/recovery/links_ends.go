@@ -95,7 +95,7 @@ func (r *Recoverer) onPathEnds(ctx context.Context, q pathEndsRequest) (map[int]
 		if !leads[c.ID] {
 			continue
 		}
-		_, err := r.onLeaderService(ctx, v, path.end(), func(svc *service.Service, st store.Store) { ends[i] = endOf(svc, st, path, q.Series) })
+		_, err := r.onLeaderService(ctx, v, path.end(), func(svc *service.Core, st store.Store) { ends[i] = endOf(svc, st, path, q.Series) })
 		if err != nil {
 			return nil, err
 		}
@@ -103,7 +103,7 @@ func (r *Recoverer) onPathEnds(ctx context.Context, q pathEndsRequest) (map[int]
 	return ends, nil
 }
 
-func endOf(svc *service.Service, st store.Store, path linkPath, series []uint64) pathEnd {
+func endOf(svc *service.Core, st store.Store, path linkPath, series []uint64) pathEnd {
 	before := path[:len(path)-1]
 	room, evictsRetained := svc.RoomOf(st)
 	limited := !room.Fits(math.MaxUint64, math.MaxUint64)

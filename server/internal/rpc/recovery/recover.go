@@ -125,9 +125,9 @@ func (r *recoverCall) validate() (err error) {
 }
 
 // onStore calls f in a turn of the group.
-func (r *recoverCall) onStore(ctx context.Context, f func(*service.Service, store.Store)) error {
+func (r *recoverCall) onStore(ctx context.Context, f func(*service.Core, store.Store)) error {
 	t, found := r.leader, false
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		var st store.Store
 		if st, found = svc.Store(t.Store.ID); found {
 			f(svc, st)
@@ -151,7 +151,7 @@ func (r *recoverCall) pathEndsRequest(ctx context.Context) (q pathEndsRequest, e
 			q.Series = append(q.Series, l.GetSeries())
 		}
 	}
-	err = r.onStore(ctx, func(svc *service.Service, st store.Store) {
+	err = r.onStore(ctx, func(svc *service.Core, st store.Store) {
 		svc.Durables(st.ID(), func(d store.Durable) bool {
 			if letters, ok := svc.Store(d.Rules().GetDeadLetter()); ok && deadLettersOnExpiry(d) {
 				starts = addSorted(starts, letters.Name())
@@ -205,7 +205,7 @@ func (r *recoverCall) storeNext(ctx context.Context, from int) (next int, err er
 // deleteKeys deletes the keys that have not changed since their lost deletions.
 func (r *recoverCall) deleteKeys(ctx context.Context, deletions []*perdurepb.Lost) error {
 	t := &statepb.Transact{}
-	err := r.onStore(ctx, func(svc *service.Service, _ store.Store) {
+	err := r.onStore(ctx, func(svc *service.Core, _ store.Store) {
 		for _, l := range deletions {
 			for _, name := range l.GetDurables() {
 				if d, ok := svc.DurableByName(r.leader.Store.ID, name); ok && d.Kind().Keyed() {

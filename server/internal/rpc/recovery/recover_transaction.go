@@ -41,7 +41,7 @@ func targetsOf(l *perdurepb.Lost) []string {
 }
 
 // filterMessages chooses the targets of each message, and builds the batches. It ends the transaction before a second copy of a message.
-func (tx *transaction) filterMessages(svc *service.Service, st store.Store) {
+func (tx *transaction) filterMessages(svc *service.Core, st store.Store) {
 	t := newTargetFilter(svc, st, tx.view)
 	tx.refusedAfter = maps.Clone(tx.refused)
 	refused := &refusals{targetFilter: t, view: tx.view, ends: tx.ends, labels: tx.refusedAfter, onward: map[source]string{}}
@@ -139,7 +139,7 @@ func (tx *transaction) handleRefusal(ctx context.Context, r store.Result) error 
 		return nil
 	}
 	target := storeLabel
-	err := tx.onStore(ctx, func(svc *service.Service, _ store.Store) {
+	err := tx.onStore(ctx, func(svc *service.Core, _ store.Store) {
 		if d, ok := svc.Durable(r.Durable); ok {
 			target = targetLabel(d.Name(), tx.virtual)
 		}

@@ -50,7 +50,7 @@ type queueIndex struct {
 func newQueueIndex() queueIndex { return queueIndex{map[string]string{}, map[string]bool{}} }
 
 // indexQueues returns the index of a store's queues.
-func indexQueues(svc *service.Service, st store.Store) queueIndex {
+func indexQueues(svc *service.Core, st store.Store) queueIndex {
 	index := newQueueIndex()
 	svc.Durables(st.ID(), func(d store.Durable) bool {
 		index.add(d.Name())

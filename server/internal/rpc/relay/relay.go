@@ -66,7 +66,7 @@ type Relay struct {
 	Trusting *grpc.Server // serves the calls of other servers, and of the admin API
 	Lean     *lean.Server // serves the connections of DialLean
 
-	ownServices []guard.Service
+	ownServices []guard.GRPCService
 	ofServers   []*grpc.ServiceDesc // that no client may call
 	from        *listener           // the connections of Trusting
 
@@ -94,9 +94,9 @@ func (r *Relay) OfferToServers(service, method string, serve func(grpc.ServerStr
 }
 
 // Offer serves services to other servers, until Close. It returns them together with the relay's own.
-func (r *Relay) Offer(services ...guard.Service) []guard.Service {
+func (r *Relay) Offer(services ...guard.GRPCService) []guard.GRPCService {
 	r.ownServices = services
-	all := append(slices.Clone(services), guard.Service{Desc: &perdurepb.Relay_ServiceDesc, Server: r})
+	all := append(slices.Clone(services), guard.GRPCService{Desc: &perdurepb.Relay_ServiceDesc, Server: r})
 	r.Trusting, r.Lean = r.Guard.TrustingServers(withCut, r.Carry, all)
 	for _, service := range r.ofServers {
 		r.Trusting.RegisterService(service, nil)

@@ -14,11 +14,11 @@ const costlyStores = 20
 
 // costlyMatchers warns of the matchers of a service that exceed their budget. Old data,
 // a load or a definition has brought them.
-func costlyMatchers(ctx context.Context, h *hosted.Service) []string {
+func costlyMatchers(ctx context.Context, h *hosted.Member) []string {
 	var warnings []string
 	err := h.Group.Do(ctx, func(cluster.Now) {
 		var sum message.Cost
-		for store, cost := range h.Machine.MatchingCosts {
+		for store, cost := range h.Core.MatchingCosts {
 			if sum = sum.Plus(cost); len(warnings) < costlyStores && cost.Excess() != "" {
 				warnings = append(warnings, fmt.Sprintf("the matchers of store %s cost too much: %s", store, cost.Excess()))
 			}

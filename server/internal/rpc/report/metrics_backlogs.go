@@ -14,10 +14,10 @@ import (
 
 // collectBacklogs lets the gateway read the stores of the leaders that have just answered. They get a time of their own,
 // because a stalled service may have used up that of the scrape.
-func (rep *Reporter) collectBacklogs(ctx context.Context, out *table.Scrape, v *catalog.View, surveys map[*hosted.Service]*survey) {
+func (rep *Reporter) collectBacklogs(ctx context.Context, out *table.Scrape, v *catalog.View, surveys map[*hosted.Member]*survey) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), scrapeTime)
 	defer cancel()
-	leaders := map[uint64]*hosted.Service{}
+	leaders := map[uint64]*hosted.Member{}
 	for h, found := range surveys {
 		if found.leads {
 			leaders[h.Cluster] = h
@@ -29,13 +29,13 @@ func (rep *Reporter) collectBacklogs(ctx context.Context, out *table.Scrape, v *
 			return nil, false
 		}
 		h := leaders[c.ID]
-		_ = h.Group.Do(ctx, func(now cluster.Now) { list, leads = backlogsOf(h.Machine, name, now) }) // on an error, leads stays false
+		_ = h.Group.Do(ctx, func(now cluster.Now) { list, leads = backlogsOf(h.Core, name, now) }) // on an error, leads stays false
 		return list, leads
 	})
 }
 
 // backlogsOf describes the durables of a store, the oldest first. It reports whether the service leads that store.
-func backlogsOf(svc *service.Service, name string, now cluster.Now) (list []table.Backlog, leads bool) {
+func backlogsOf(svc *service.Core, name string, now cluster.Now) (list []table.Backlog, leads bool) {
 	st, found := svc.Machine.StoreByName(name)
 	if _, leads = svc.Leads(); !leads || !found {
 		return nil, false

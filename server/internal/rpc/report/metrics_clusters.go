@@ -18,14 +18,14 @@ import (
 
 // collectClusters reports the services on this server, with their stores and durables.
 func (rep *Reporter) collectClusters(ctx context.Context, out *table.Scrape, v *catalog.View) {
-	byCluster := map[uint64]*hosted.Service{} // a server may have two replicas of a cluster for a while
+	byCluster := map[uint64]*hosted.Member{} // a server may have two replicas of a cluster for a while
 	for _, h := range rep.Services.All() {
 		if other := byCluster[h.Cluster]; other == nil || standing(h) > standing(other) {
 			byCluster[h.Cluster] = h
 		}
 	}
-	running := slices.DeleteFunc(slices.Collect(maps.Values(byCluster)), func(h *hosted.Service) bool { return !h.Running() })
-	asked := slices.DeleteFunc(slices.Clone(running), func(h *hosted.Service) bool { return rep.Process.Fitness.Hangs(h.Cluster) })
+	running := slices.DeleteFunc(slices.Collect(maps.Values(byCluster)), func(h *hosted.Member) bool { return !h.Running() })
+	asked := slices.DeleteFunc(slices.Clone(running), func(h *hosted.Member) bool { return rep.Process.Fitness.Hangs(h.Cluster) })
 	// Each cluster offers a few durables even if there are more clusters than places.
 	share := max(table.MaxDurables/max(len(running), 1), 4)
 	surveys := surveyAll(ctx, asked, service.Choice{Most: share, Total: share})
@@ -77,7 +77,7 @@ func reportStandby(out *table.Scrape, sites *perdurepb.ClusterSites) {
 }
 
 // standing ranks the replicas of one cluster on a server.
-func standing(h *hosted.Service) int {
+func standing(h *hosted.Member) int {
 	switch {
 	case !h.Running():
 		return 0
@@ -102,7 +102,7 @@ type clusterScrape struct {
 type clusterTimes struct{ publish, commit, apply histogram.Counts }
 
 // service reports a service. found is nil if it does not run, or did not answer.
-func (c *clusterScrape) service(view *catalog.ClusterView, h *hosted.Service, found *survey) {
+func (c *clusterScrape) service(view *catalog.ClusterView, h *hosted.Member, found *survey) {
 	out, name := c.out, view.Name
 	out.Flag(table.Leader, found != nil && found.leads, name)
 	out.Flag(table.Running, found != nil && h.Joined(), name)

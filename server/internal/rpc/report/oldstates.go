@@ -40,7 +40,7 @@ func (rep *Reporter) passedOver(ctx context.Context, c *catalog.ClusterView) (fo
 			continue
 		}
 		empty := false
-		err := h.Group.Do(ctx, func(cluster.Now) { empty = h.Machine.Revision() > 0 && h.Machine.LastLoad() == 0 })
+		err := h.Group.Do(ctx, func(cluster.Now) { empty = h.Core.Revision() > 0 && h.Core.LastLoad() == 0 })
 		if err != nil || !empty {
 			continue
 		}

@@ -21,7 +21,7 @@ func (rep *Reporter) refusing(ctx context.Context, v *catalog.View, c *catalog.C
 	var found []store.Full
 	for _, h := range rep.Services.Of(c.ID) {
 		if h.Leads() && !rep.Process.Fitness.Hangs(c.ID) {
-			_ = h.Group.Do(ctx, func(now cluster.Now) { found = h.Machine.StandingRefusals(now.Wall) }) // the status of the service says why it fails
+			_ = h.Group.Do(ctx, func(now cluster.Now) { found = h.Core.StandingRefusals(now.Wall) }) // the status of the service says why it fails
 		}
 	}
 	if len(found) == 0 || v.Realm == nil {

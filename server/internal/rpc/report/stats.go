@@ -38,22 +38,22 @@ type survey struct {
 
 // surveyAll asks the running services at the same time, so that a stalled one does not hide the
 // others. A service that does not answer before ctx ends has no entry.
-func surveyAll(ctx context.Context, services []*hosted.Service, choice service.Choice) map[*hosted.Service]*survey {
+func surveyAll(ctx context.Context, services []*hosted.Member, choice service.Choice) map[*hosted.Member]*survey {
 	found := make([]*survey, len(services))
 	var asking sync.WaitGroup
 	for i, h := range services {
 		asking.Go(func() {
 			_ = h.Group.Do(ctx, func(now cluster.Now) { // on an error, the entry stays nil
-				v := &survey{Position: h.Group.Position(), load: h.Machine.LastLoad(), mono: now.Mono, stores: h.Machine.Flows(choice, now)}
-				v.term, v.leads = h.Machine.Leads()
-				v.pinned, _ = h.Machine.Pinned()
-				v.invalid = h.Machine.Invalid()
+				v := &survey{Position: h.Group.Position(), load: h.Core.LastLoad(), mono: now.Mono, stores: h.Core.Flows(choice, now)}
+				v.term, v.leads = h.Core.Leads()
+				v.pinned, _ = h.Core.Pinned()
+				v.invalid = h.Core.Invalid()
 				found[i] = v
 			})
 		})
 	}
 	asking.Wait()
-	all := make(map[*hosted.Service]*survey, len(services))
+	all := make(map[*hosted.Member]*survey, len(services))
 	for i, v := range found {
 		if v != nil {
 			all[services[i]] = v
@@ -83,8 +83,8 @@ func (rep *Reporter) Stats(ctx context.Context, m *perdurepb.StatsRequest) (*per
 		lost := down[srv.ID] && srv.Core && rep.Realm.IsCore()
 		r.Servers = append(r.Servers, &perdurepb.ServerStatus{Name: srv.Name, Client: srv.Client, Up: !lost, Core: srv.Core})
 	}
-	var leaders []*hosted.Service
-	led := map[uint64]*hosted.Service{}
+	var leaders []*hosted.Member
+	led := map[uint64]*hosted.Member{}
 	for _, h := range rep.Services.All() {
 		if h.Leads() && !rep.Process.Fitness.Hangs(h.Cluster) {
 			leaders, led[h.Cluster] = append(leaders, h), h
@@ -108,7 +108,7 @@ func (rep *Reporter) Stats(ctx context.Context, m *perdurepb.StatsRequest) (*per
 }
 
 // addStats adds what the leader of a cluster knows.
-func (rep *Reporter) addStats(out *perdurepb.ClusterStats, c *catalog.ClusterView, h *hosted.Service, found *survey) {
+func (rep *Reporter) addStats(out *perdurepb.ClusterStats, c *catalog.ClusterView, h *hosted.Member, found *survey) {
 	out.Leader, out.Term, out.Stamp, out.Suspended = rep.Process.Name, found.term, found.mono, h.Suspended.Load()
 	out.Origin = fmt.Sprintf("%x-%d-%d-%d-%d", rep.Process.Incarnation, c.ID, h.Epoch, found.term, found.load)
 	for _, svc := range c.Present() {

@@ -275,7 +275,7 @@ func (rep *Reporter) serviceStatus(ctx context.Context, m *perdurepb.StatusReque
 		}
 		if status.Role == "leader" && out.Stores != nil { // the group answers
 			var load uint64
-			out.Loaded = h.Group.Do(ctx, func(cluster.Now) { load = h.Machine.LastLoad() }) == nil && load != 0
+			out.Loaded = h.Group.Do(ctx, func(cluster.Now) { load = h.Core.LastLoad() }) == nil && load != 0
 		}
 	}
 	return st, &status
@@ -291,26 +291,26 @@ var stateOfPhase = map[hosted.Phase]string{
 const describedAtOnce = 2000
 
 // Stores describes the stores of a service that runs. It returns nil if the group does not answer.
-func Stores(ctx context.Context, h *hosted.Service) []*perdurepb.StoreStatus {
+func Stores(ctx context.Context, h *hosted.Member) []*perdurepb.StoreStatus {
 	return stores(ctx, h, false)
 }
 
 // stores is Stores. With omitIdle, it leaves out the stores and durables that have no messages.
-func stores(ctx context.Context, h *hosted.Service, omitIdle bool) []*perdurepb.StoreStatus {
+func stores(ctx context.Context, h *hosted.Member, omitIdle bool) []*perdurepb.StoreStatus {
 	var found store.Survey
 	var now cluster.Now
 	var durables []*perdurepb.DurableStatus // of all stores, in their order; nil if it is left out
 	describe := func(d *store.DurableStats) {
 		var p *perdurepb.DurableStatus
 		if d.Pending > 0 || !omitIdle {
-			p = durableStatus(h.Machine, d, now)
+			p = durableStatus(h.Core, d, now)
 		}
 		durables = append(durables, p)
 	}
 	for complete := false; !complete; {
 		turn := func(at cluster.Now) {
 			now = at
-			complete = h.Machine.Survey(&found, describedAtOnce, describe)
+			complete = h.Core.Survey(&found, describedAtOnce, describe)
 		}
 		if h.Group.Do(ctx, turn) != nil {
 			return nil
@@ -332,7 +332,7 @@ func stores(ctx context.Context, h *hosted.Service, omitIdle bool) []*perdurepb.
 
 // addLetters adds what the dead-letter stores hold. The stores keep the times of their letters, so every leader
 // reports the same.
-func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, list []*perdurepb.StoreStatus) {
+func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, list []*perdurepb.StoreStatus) {
 	takes := map[string]bool{}
 	for i := range c.Stores {
 		for _, name := range c.Stores[i].LetterStores {
@@ -348,11 +348,11 @@ func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, 
 	for some := range slices.Chunk(boxes, describedAtOnce) {
 		_ = h.Group.Do(ctx, func(now cluster.Now) { // on an error, the status lacks the letters
 			for _, p := range some {
-				st, ok := h.Machine.StoreByName(p.Name)
+				st, ok := h.Core.StoreByName(p.Name)
 				if !ok {
 					continue
 				}
-				if all, ok := h.Machine.Durable(store.RetainedBy(st.ID())); ok && all.Pending().Len() > 0 {
+				if all, ok := h.Core.Durable(store.RetainedBy(st.ID())); ok && all.Pending().Len() > 0 {
 					p.DeadLetters, p.NewestLetterAge = all.Pending().Len(), max(now.Wall-st.Stamp(all.Pending().Last()), 0)
 				}
 			}
@@ -361,7 +361,7 @@ func addLetters(ctx context.Context, c *catalog.ClusterView, h *hosted.Service, 
 }
 
 // durableStatus describes a durable. It runs in a turn of the group.
-func durableStatus(svc *service.Service, d *store.DurableStats, now cluster.Now) *perdurepb.DurableStatus {
+func durableStatus(svc *service.Core, d *store.DurableStats, now cluster.Now) *perdurepb.DurableStatus {
 	unacked, subscribers := svc.Unacked(d.ID)
 	failed, why := svc.Failed(d.ID)
 	view, _ := svc.Durable(d.ID)
@@ -454,7 +454,7 @@ func (rep *Reporter) addLevels(ctx context.Context, v *catalog.View, r *perdurep
 		}
 		for _, h := range rep.Services.Of(out.Id) {
 			var have store.Level
-			if !h.Running() || rep.Process.Fitness.Hangs(h.Cluster) || h.Group.Do(ctx, func(cluster.Now) { have = h.Machine.Level() }) != nil {
+			if !h.Running() || rep.Process.Fitness.Hangs(h.Cluster) || h.Group.Do(ctx, func(cluster.Now) { have = h.Core.Level() }) != nil {
 				continue // the status of the service says why
 			}
 			out.Level = max(out.Level, uint32(have))

@@ -24,12 +24,12 @@ func MoveID(store uint64) uint64 {
 
 // Arrived reports whether a store has the data that it had in another part, as a service of the new part
 // knows. Before that, nothing may use it: a store that was used counts as arrived.
-func (tb *Table) Arrived(ctx context.Context, h *Service, st *catalog.StoreView) bool {
+func (tb *Table) Arrived(ctx context.Context, h *Member, st *catalog.StoreView) bool {
 	return !st.Moving || tb.arrivedAt(h, st.ID) || tb.ArrivedOf(ctx, h, []catalog.StoreView{*st})[st.ID]
 }
 
 // ArrivedOf is Arrived for many stores. It returns the ids of those that have their data, and waits for the group at most once.
-func (tb *Table) ArrivedOf(ctx context.Context, h *Service, stores []catalog.StoreView) map[uint64]bool {
+func (tb *Table) ArrivedOf(ctx context.Context, h *Member, stores []catalog.StoreView) map[uint64]bool {
 	arrived := map[uint64]bool{}
 	var unknown, found []uint64
 	for i := range stores {
@@ -46,10 +46,10 @@ func (tb *Table) ArrivedOf(ctx context.Context, h *Service, stores []catalog.Sto
 	ctx, cancel := context.WithTimeout(ctx, submit.Timeout)
 	defer cancel()
 	err := h.Group.Do(ctx, func(cluster.Now) {
-		before, _ := h.Machine.LoadBefore()
+		before, _ := h.Core.LoadBefore()
 		for _, id := range unknown {
-			it, ok := h.Machine.Store(id)
-			if ok && (!it.Untouched() || h.Machine.LoadOf(id) == MoveID(id) || before == MoveID(id)) {
+			it, ok := h.Core.Store(id)
+			if ok && (!it.Untouched() || h.Core.LoadOf(id) == MoveID(id) || before == MoveID(id)) {
 				found = append(found, id)
 			}
 		}
@@ -72,12 +72,12 @@ func (tb *Table) KnownArrived(store uint64, epoch uint16) bool {
 }
 
 // arrivedAt is KnownArrived for one replica. A replica that replaces a lost one begins without the store.
-func (tb *Table) arrivedAt(h *Service, store uint64) bool {
+func (tb *Table) arrivedAt(h *Member, store uint64) bool {
 	replica, known := tb.arrivedStores.Load(arrival{store, h.Epoch})
 	return known && replica == h.Replica
 }
 
 // NoteArrived records that a store has arrived at a replica.
-func (tb *Table) NoteArrived(h *Service, store uint64) {
+func (tb *Table) NoteArrived(h *Member, store uint64) {
 	tb.arrivedStores.Store(arrival{store, h.Epoch}, h.Replica)
 }

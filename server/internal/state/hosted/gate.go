@@ -7,10 +7,10 @@ import (
 )
 
 // Held reports whether the service was elected, and confirms nothing because it lacks its standby site.
-func (h *Service) Held() bool { return h.Running() && h.Group.Held() }
+func (h *Member) Held() bool { return h.Running() && h.Group.Held() }
 
 // awaitsCopy reports whether the service leads a new group that takes no clients until the standby site has a copy.
-func (h *Service) awaitsCopy(c *catalog.ClusterView) bool {
+func (h *Member) awaitsCopy(c *catalog.ClusterView) bool {
 	return c.BornSync && h.Leads() && !h.Group.Gated()
 }
 

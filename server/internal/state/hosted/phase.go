@@ -32,7 +32,7 @@ type Need struct {
 }
 
 // Phase returns the phase of a service, and the reason unless it is Running. h is nil for a service that the server has not made yet.
-func (h *Service) Phase() (phase Phase, reason string) {
+func (h *Member) Phase() (phase Phase, reason string) {
 	switch {
 	case h == nil:
 		return Waiting, ""
@@ -53,9 +53,9 @@ func (h *Service) Phase() (phase Phase, reason string) {
 }
 
 // Lost reports whether the service is Lost or Fenced.
-func (h *Service) Lost() bool { return h.Group == nil && errors.Is(h.Err, cluster.ErrMayHaveForgotten) }
+func (h *Member) Lost() bool { return h.Group == nil && errors.Is(h.Err, cluster.ErrMayHaveForgotten) }
 
-func (h *Service) lostPhase() (Phase, string) {
+func (h *Member) lostPhase() (Phase, string) {
 	need := h.Needs.Load()
 	if need == nil {
 		need = &Need{Text: "asks for a new replica"}
@@ -68,7 +68,7 @@ func (h *Service) lostPhase() (Phase, string) {
 }
 
 // Unready returns why a service is not ready, or "" if it is.
-func Unready(h *Service) string {
+func Unready(h *Member) string {
 	if h == nil {
 		return "is about to start"
 	}

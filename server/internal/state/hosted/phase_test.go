@@ -12,18 +12,18 @@ import (
 // No text decides the phase, not even one that begins as the reason of a fenced service does.
 func TestPhaseOfAServiceThatDoesNotRun(t *testing.T) {
 	t.Parallel()
-	lost := func(need *Need) *Service {
-		h := &Service{Err: cluster.ErrMayHaveForgotten, Progress: new(Progress)}
+	lost := func(need *Need) *Member {
+		h := &Member{Err: cluster.ErrMayHaveForgotten, Progress: new(Progress)}
 		h.Needs.Store(need)
 		return h
 	}
 	for name, tc := range map[string]struct {
-		service *Service
+		service *Member
 		want    Phase
 	}{
 		"not made yet":      {nil, Waiting},
-		"held back":         {&Service{Waiting: "x"}, Waiting},
-		"failed":            {&Service{Err: errors.New("x")}, Stopped},
+		"held back":         {&Member{Waiting: "x"}, Waiting},
+		"failed":            {&Member{Err: errors.New("x")}, Stopped},
 		"just lost":         {lost(nil), Lost},
 		"waits for others":  {lost(&Need{Text: findings.NoReturn + "x"}), Lost},
 		"needs an operator": {lost(&Need{Text: "x", Operator: true}), Fenced},

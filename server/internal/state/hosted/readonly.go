@@ -15,7 +15,7 @@ type ReadOnlyStoresSince struct {
 }
 
 // FindReadOnly returns why a store of a service is read-only, or nil.
-func (h *Service) FindReadOnly(id uint64) *store.ReadOnlyStore {
+func (h *Member) FindReadOnly(id uint64) *store.ReadOnlyStore {
 	since := h.ReadOnly.Load()
 	if since == nil {
 		return nil
@@ -27,7 +27,7 @@ func (h *Service) FindReadOnly(id uint64) *store.ReadOnlyStore {
 }
 
 // ReadOnlyStore describes the state of a store for the status.
-func (h *Service) ReadOnlyStore(id uint64) *perdurepb.ReadOnly {
+func (h *Member) ReadOnlyStore(id uint64) *perdurepb.ReadOnly {
 	r := h.FindReadOnly(id)
 	if r == nil {
 		return nil

@@ -15,9 +15,9 @@ import (
 	"github.com/perdure/perdure/server/service"
 )
 
-// Service is one persistence service on this server: a replica of its cluster's group. Only the reconciler sets
+// Member is one persistence service on this server: a replica of its cluster's group. Only the reconciler sets
 // its fields, and only before other goroutines see it. To try a start again, it makes a copy.
-type Service struct {
+type Member struct {
 	Cluster uint64               // id
 	Known   *catalog.ClusterView // its cluster when the service was made
 	Epoch   uint16               // of the cluster
@@ -32,7 +32,7 @@ type Service struct {
 
 	// These are nil while it does not run.
 	Group      *cluster.Group
-	Machine    *service.Service
+	Core       *service.Core
 	Log        *raftlog.Log
 	Publishing *histogram.Histogram // times of batches
 
@@ -68,8 +68,8 @@ type Progress struct {
 }
 
 // NewService returns a service of a cluster that does not run yet. id is the replica that has its seat.
-func NewService(c *catalog.ClusterView, s *catalog.ServiceView, id uint64) *Service {
-	return &Service{
+func NewService(c *catalog.ClusterView, s *catalog.ServiceView, id uint64) *Member {
+	return &Member{
 		Cluster: c.ID, Known: c, Epoch: c.Epoch, Tuning: c.Tuning,
 		Seat: s.ReplicaID, Replica: id, Copy: datadir.CopyID(c.ID, id), Name: s.Name, Late: s.Late, Durability: s.Durability,
 		Progress: new(Progress),
@@ -77,14 +77,14 @@ func NewService(c *catalog.ClusterView, s *catalog.ServiceView, id uint64) *Serv
 }
 
 // Running reports whether the service's replica has started, and has not stopped.
-func (h *Service) Running() bool { return h.Group != nil && h.Group.Err() == nil }
+func (h *Member) Running() bool { return h.Group != nil && h.Group.Err() == nil }
 
 // Leads reports whether the service leads its cluster, in its own opinion.
-func (h *Service) Leads() bool { return h.Running() && h.Group.Leads() }
+func (h *Member) Leads() bool { return h.Running() && h.Group.Leads() }
 
 // Yields reports whether a running service leaves the leadership and the clients to others, because it has
 // weight 0. If only such services may have a vote, as after a forced quorum, it does the work itself.
-func (h *Service) Yields(c *catalog.ClusterView) bool {
+func (h *Member) Yields(c *catalog.ClusterView) bool {
 	light, own := 0, false
 	for i := range c.Services {
 		if svc := &c.Services[i]; svc.NoLead {
@@ -99,26 +99,26 @@ func (h *Service) Yields(c *catalog.ClusterView) bool {
 }
 
 // votes reports whether the service's replica runs and has a vote, as far as it knows.
-func (h *Service) votes() bool { return h.Running() && slices.Contains(h.Group.Voters(), h.Replica) }
+func (h *Member) votes() bool { return h.Running() && slices.Contains(h.Group.Voters(), h.Replica) }
 
 // Joined reports whether the service's replica runs, and is the member of its group that it is to
 // be.
-func (h *Service) Joined() bool {
+func (h *Member) Joined() bool {
 	return h.votes() || h.Reader.Load() && h.Running() && h.Group.Learns()
 }
 
 // Defined reports whether the service has applied a definition. Before that, a new cluster has no stores.
-func (h *Service) Defined() bool {
-	return h.hasReached(&h.hasStores, func() bool { return h.Machine.Revision() > 0 })
+func (h *Member) Defined() bool {
+	return h.hasReached(&h.hasStores, func() bool { return h.Core.Revision() > 0 })
 }
 
 // Risen reports whether the service has the level at which it may serve clients.
-func (h *Service) Risen() bool {
-	return h.hasReached(&h.risen, func() bool { return h.Machine.Level() >= cluster.MinimumLevel })
+func (h *Member) Risen() bool {
+	return h.hasReached(&h.risen, func() bool { return h.Core.Level() >= cluster.MinimumLevel })
 }
 
 // hasReached reports a fact that stays true. It asks the group only until known is set.
-func (h *Service) hasReached(known *atomic.Bool, fact func() bool) bool {
+func (h *Member) hasReached(known *atomic.Bool, fact func() bool) bool {
 	if known.Load() {
 		return true
 	}
@@ -130,7 +130,7 @@ func (h *Service) hasReached(known *atomic.Bool, fact func() bool) bool {
 
 // Stranded reports whether the service has a new replica that has no vote yet, as far as it
 // knows, and no leader that could give it one.
-func (h *Service) Stranded() bool {
+func (h *Member) Stranded() bool {
 	if h.Replica == h.Seat || h.Reader.Load() || !h.Running() || slices.Contains(h.Group.Voters(), h.Replica) {
 		return false
 	}
@@ -139,7 +139,7 @@ func (h *Service) Stranded() bool {
 }
 
 // Unplaced says what of its definition the cluster of a leader does not have yet, and why.
-func (h *Service) Unplaced() (notes []string) {
+func (h *Member) Unplaced() (notes []string) {
 	if text := h.Changing.Load(); text != nil {
 		notes = append(notes, *text)
 	}
@@ -152,7 +152,7 @@ func (h *Service) Unplaced() (notes []string) {
 // Subscriber describes an open subscription, for the list of clients.
 type Subscriber struct {
 	Durable string
-	Service *Service
+	Service *Member
 	ID      uint64 // of the subscription
 }
 

@@ -86,7 +86,7 @@ func (tb *Table) members(cluster uint64) []lostquorum.Member {
 }
 
 // Stuck is [lostquorum.Member.Stuck] for a running service.
-func (h *Service) Stuck() bool {
+func (h *Member) Stuck() bool {
 	var lost uint64 // the newest such entry
 	for _, d := range h.Log.Damaged() {
 		if !d.Tried.IsZero() && d.Waits == "" {
@@ -109,7 +109,7 @@ func (h *Service) Stuck() bool {
 }
 
 // withoutLeader returns the fields Replays and Joint of a member. A replica that is too busy to say replays.
-func (h *Service) withoutLeader() (replays bool, joint [][]uint64) {
+func (h *Member) withoutLeader() (replays bool, joint [][]uint64) {
 	ctx, cancel := context.WithTimeout(context.Background(), realmnode.SettleEvery)
 	defer cancel()
 	status, err := h.Group.Status(ctx)

@@ -37,13 +37,13 @@ func New(o Options) *Table {
 
 // services are this server's services, as a list and indexed.
 type services struct {
-	list      []*Service
-	byReplica map[[2]uint64]*Service // cluster, replica
-	byCluster map[uint64][]*Service
+	list      []*Member
+	byReplica map[[2]uint64]*Member // cluster, replica
+	byCluster map[uint64][]*Member
 }
 
-func newServices(list []*Service) *services {
-	s := &services{list: list, byReplica: make(map[[2]uint64]*Service, len(list)), byCluster: make(map[uint64][]*Service, len(list))}
+func newServices(list []*Member) *services {
+	s := &services{list: list, byReplica: make(map[[2]uint64]*Member, len(list)), byCluster: make(map[uint64][]*Member, len(list))}
 	for _, h := range list {
 		s.byReplica[[2]uint64{h.Cluster, h.Seat}] = h
 		s.byCluster[h.Cluster] = append(s.byCluster[h.Cluster], h)
@@ -52,17 +52,17 @@ func newServices(list []*Service) *services {
 }
 
 // find returns a service, or nil.
-func (s *services) find(cluster, replica uint64) *Service {
+func (s *services) find(cluster, replica uint64) *Member {
 	return s.byReplica[[2]uint64{cluster, replica}]
 }
 
 // Of returns this server's services of a cluster.
-func (tb *Table) Of(cluster uint64) []*Service { return tb.services.Load().byCluster[cluster] }
+func (tb *Table) Of(cluster uint64) []*Member { return tb.services.Load().byCluster[cluster] }
 
 // Find returns this server's service for a replica of a cluster, or nil. A service that
 // changes its durability, or becomes a read replica, has two replicas here. Until the new one
 // has joined the group, the old one does the work, and find returns it.
-func (tb *Table) Find(cluster, replica uint64) *Service {
+func (tb *Table) Find(cluster, replica uint64) *Member {
 	all := tb.services.Load()
 	h := all.find(cluster, replica)
 	if h == nil || !h.Late || h.Joined() {
@@ -77,10 +77,10 @@ func (tb *Table) Find(cluster, replica uint64) *Service {
 }
 
 // At returns the service in a seat, or nil. Unlike find, it never returns the other replica of the same service.
-func (tb *Table) At(cluster, seat uint64) *Service { return tb.services.Load().find(cluster, seat) }
+func (tb *Table) At(cluster, seat uint64) *Member { return tb.services.Load().find(cluster, seat) }
 
 // All returns the services. The caller must not change the list.
-func (tb *Table) All() []*Service { return tb.services.Load().list }
+func (tb *Table) All() []*Member { return tb.services.Load().list }
 
 // Appended returns a number that changes when a service appends to its log.
 func (tb *Table) Appended() (sum uint64) {
@@ -94,10 +94,10 @@ func (tb *Table) Appended() (sum uint64) {
 }
 
 // Set replaces the services. Only the reconciler calls it.
-func (tb *Table) Set(list []*Service) { tb.services.Store(newServices(list)) }
+func (tb *Table) Set(list []*Member) { tb.services.Store(newServices(list)) }
 
 // LeaderHere returns the service on this server that leads a cluster, or nil.
-func (tb *Table) LeaderHere(cluster uint64) *Service {
+func (tb *Table) LeaderHere(cluster uint64) *Member {
 	for _, h := range tb.Of(cluster) {
 		if h.Leads() {
 			return h

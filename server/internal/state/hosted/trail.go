@@ -34,7 +34,7 @@ type trail struct {
 }
 
 // WatchStandbys extends the trails of the leaders among some services. The reconciler calls it in each pass.
-func WatchStandbys(ctx context.Context, v *catalog.View, list []*Service) {
+func WatchStandbys(ctx context.Context, v *catalog.View, list []*Member) {
 	for _, h := range list {
 		if c := v.ClusterByID(h.Cluster); c.HasSites() && h.Leads() {
 			if s, ok := h.watchStandbys(ctx, c); ok && s.since == nil && s.has > 0 && s.has+1 >= s.First {
@@ -54,7 +54,7 @@ type sighting struct {
 }
 
 // watchStandbys reports false unless the service is elected.
-func (h *Service) watchStandbys(ctx context.Context, c *catalog.ClusterView) (s sighting, ok bool) {
+func (h *Member) watchStandbys(ctx context.Context, c *catalog.ClusterView) (s sighting, ok bool) {
 	var err error
 	s.now.at = time.Now()
 	if s.Status, err = h.Group.Status(ctx); err != nil || s.Match == nil {
@@ -63,12 +63,12 @@ func (h *Service) watchStandbys(ctx context.Context, c *catalog.ClusterView) (s 
 	s.standbys, s.now.bytes = standbysOf(&s.Status, c.Standbys()), s.AppliedBytes
 	err = h.Group.Do(ctx, func(cluster.Now) {
 		ids := map[uint64]uint64{}
-		h.Machine.Stores(func(st store.Store) bool {
+		h.Core.Stores(func(st store.Store) bool {
 			_, bytes := st.Size()
 			ids[st.ID()], s.held = idsGiven(st), s.held+bytes
 			return true
 		})
-		s.now.index = h.Machine.Applied()
+		s.now.index = h.Core.Applied()
 		s.now, s.since = h.trail.extend(s.Term, s.now, ids, s.has)
 	})
 	return s, err == nil

@@ -59,8 +59,8 @@ func (t *Target) awaitsRestore(ctx context.Context) bool {
 	}
 	var waits bool
 	err := h.Group.Do(ctx, func(cluster.Now) {
-		st, ok := h.Machine.Store(t.Store.ID)
-		_, resumed := h.Machine.LoadBefore()
+		st, ok := h.Core.Store(t.Store.ID)
+		_, resumed := h.Core.LoadBefore()
 		waits = !ok || st.Untouched() && !resumed
 	})
 	return err != nil || waits

@@ -11,7 +11,7 @@ import (
 )
 
 // Rules returns the rules in force for a durable of the target's store, in a turn of the group.
-func (t *Target) Rules(svc *service.Service, d store.Durable) realm.Rules {
+func (t *Target) Rules(svc *service.Core, d store.Durable) realm.Rules {
 	r, to := translate.RealmRules(t.Cluster, d.Rules()), d.Rules().GetDeadLetter()
 	if to == 0 {
 		deletes := svc.LetterStore(d) == 0
@@ -36,7 +36,7 @@ func (t *Target) discardsFailed(d store.Durable) bool {
 }
 
 // Describe returns the properties and the backlog of a durable of the target's store, in a turn of the group.
-func (t *Target) Describe(svc *service.Service, d store.Durable) *perdurepb.DurableInfo {
+func (t *Target) Describe(svc *service.Core, d store.Durable) *perdurepb.DurableInfo {
 	rules := t.Rules(svc, d)
 	failed, why := svc.Failed(d.ID())
 	var stamp int64

@@ -244,7 +244,7 @@ func (fd *Finder) AwaitFresh(ctx context.Context, t *Target, stale time.Duration
 	age, known := g.Contact(ctx)
 	if err := g.Do(ctx, func(now cluster.Now) {
 		// Everything that was confirmed before the last applied entry is here. A stamp in the future is of a wrong clock.
-		if at, _ := t.Service.Machine.Time(); at != 0 && at < now.Wall+int64(time.Second) && (!known || now.Wall-at < int64(age)) {
+		if at, _ := t.Service.Core.Time(); at != 0 && at < now.Wall+int64(time.Second) && (!known || now.Wall-at < int64(age)) {
 			age, known = time.Duration(max(0, now.Wall-at)), true
 		}
 	}); err != nil {

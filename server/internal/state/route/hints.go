@@ -118,7 +118,7 @@ func (t *Target) Fault(err error) *fault.Fault {
 	return f
 }
 
-// NameLost is [hosted.Service.NameLost] for the store of t, or for all stores if it has none.
+// NameLost is [hosted.Member.NameLost] for the store of t, or for all stores if it has none.
 func (t *Target) NameLost(err error) error {
 	if t.Store == nil {
 		return t.Service.NameLost(err, 0)

@@ -11,11 +11,11 @@ func (t *Target) Place() store.Place {
 }
 
 // StoreLineage returns the lineage of the target's store, in a turn of the group.
-func (t *Target) StoreLineage(svc *service.Service) uint64 {
+func (t *Target) StoreLineage(svc *service.Core) uint64 {
 	return svc.Lineage(t.Place(), t.Store.ID)
 }
 
 // Lineage returns the lineage of a durable of the target's store, in a turn of the group.
-func (t *Target) Lineage(svc *service.Service, durable uint64) uint64 {
+func (t *Target) Lineage(svc *service.Core, durable uint64) uint64 {
 	return svc.DurableLineage(t.Place(), t.Store.ID, durable)
 }

@@ -22,7 +22,7 @@ func isEarliest(from *perdurepb.From) bool {
 }
 
 // Reach says whether the target's store has a position, in a turn of the group. from may be nil.
-func (t *Target) Reach(svc *service.Service, from *perdurepb.From) store.Reach {
+func (t *Target) Reach(svc *service.Core, from *perdurepb.From) store.Reach {
 	st, ok := svc.Store(t.Store.ID)
 	if !ok || isEarliest(from) {
 		return store.Reach{}
@@ -47,7 +47,7 @@ func (t *Target) CheckStart(ctx context.Context, from *perdurepb.From) (*statepb
 	}
 	var r store.Reach
 	var last message.ID
-	err := t.Do(ctx, func(svc *service.Service) {
+	err := t.Do(ctx, func(svc *service.Core) {
 		r = t.Reach(svc, from)
 		if st, ok := svc.Store(t.Store.ID); ok {
 			last = st.LastID()

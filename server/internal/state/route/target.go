@@ -25,31 +25,31 @@ type Target struct {
 	Endpoint *catalog.EndpointView
 	Cluster  *catalog.ClusterView
 	Store    *catalog.StoreView
-	Service  *hosted.Service
+	Service  *hosted.Member
 	Source   string // the store from which a link brings messages, or empty
 	finder   *Finder
 	call     bool // see whileFit
 }
 
 // TargetOf returns the target for a service of a cluster. It has neither endpoint nor store.
-func (fd *Finder) TargetOf(c *catalog.ClusterView, h *hosted.Service) *Target {
+func (fd *Finder) TargetOf(c *catalog.ClusterView, h *hosted.Member) *Target {
 	return &Target{Cluster: c, Service: h, finder: fd}
 }
 
 // Do runs f on the loop of the service's group. It returns an error instead if the target's store is
 // in another part now, or is not here yet.
-func (t *Target) Do(ctx context.Context, f func(*service.Service)) error {
-	return t.DoAt(ctx, func(svc *service.Service, _ cluster.Now) { f(svc) })
+func (t *Target) Do(ctx context.Context, f func(*service.Core)) error {
+	return t.DoAt(ctx, func(svc *service.Core, _ cluster.Now) { f(svc) })
 }
 
 // DoAt is Do for a function that needs the time of the turn.
-func (t *Target) DoAt(ctx context.Context, f func(*service.Service, cluster.Now)) error {
+func (t *Target) DoAt(ctx context.Context, f func(*service.Core, cluster.Now)) error {
 	ctx, stop := t.whileFit(ctx)
 	defer stop()
 	var absent *fault.Fault
 	err := t.Service.Group.Do(ctx, func(now cluster.Now) {
-		if absent = t.absent(t.Service.Machine); absent == nil {
-			f(t.Service.Machine, now)
+		if absent = t.absent(t.Service.Core); absent == nil {
+			f(t.Service.Core, now)
 		}
 	})
 	if err == nil && absent != nil {
@@ -60,7 +60,7 @@ func (t *Target) DoAt(ctx context.Context, f func(*service.Service, cluster.Now)
 
 // absent compares what the view says of the target's store with what the log says, in a turn of the
 // group. It returns nil if the store is here, and also if the definition has deleted it.
-func (t *Target) absent(svc *service.Service) *fault.Fault {
+func (t *Target) absent(svc *service.Core) *fault.Fault {
 	if t.Store == nil {
 		return nil
 	}
@@ -142,7 +142,7 @@ func (t *Target) AwaitQuiet(ctx context.Context) (recalled uint64, err error) {
 		err      error
 	}
 	done := make(chan outcome, 1)
-	if err := t.Do(ctx, func(svc *service.Service) {
+	if err := t.Do(ctx, func(svc *service.Core) {
 		svc.AwaitQuiet(func(recalled uint64, err error) { done <- outcome{recalled: recalled, err: err} })
 	}); err != nil {
 		return 0, err
@@ -167,7 +167,7 @@ func (t *Target) ReachLevel(ctx context.Context, level store.Level, what string)
 		return nil
 	}
 	var have store.Level
-	if err := t.Service.Group.Do(ctx, func(cluster.Now) { have = t.Service.Machine.Level() }); err != nil || have >= level {
+	if err := t.Service.Group.Do(ctx, func(cluster.Now) { have = t.Service.Core.Level() }); err != nil || have >= level {
 		return err
 	}
 	if f := t.finder.Realm.RefusesLevel(ctx, uint32(level), what); f != nil {
