@@ -55,6 +55,7 @@ func (a *Admin) rosters(ctx context.Context, what string, request *perdurepb.Lis
 // ReleaseGroup lets other subscribers have the unfinished messages of a group that will not return,
 // and returns their number. It fails with ErrConflict while the group has members.
 func (a *Admin) ReleaseGroup(ctx context.Context, endpoint, group string) (uint64, error) {
-	r, err := route.Ask(ctx, a.c.router, "release group", route.Repeats, route.RPC(perdurepb.AdminClient.ReleaseGroup, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group}))
+	r, err := route.Ask(ctx, a.c.router, "release group", route.Repeats,
+		route.RPC(perdurepb.AdminClient.ReleaseGroup, &perdurepb.ReleaseGroupRequest{Endpoint: endpoint, Group: group}))
 	return r.GetMessages(), err
 }

@@ -331,15 +331,16 @@ func (a *Admin) DeleteIdleDurable(ctx context.Context, store, name string, match
 
 func deleteDurable(ctx context.Context, a *Admin, call route.Call[*perdurepb.DeleteDurableResponse]) error {
 	doubtful := false
-	_, err := route.Ask(ctx, a.c.router, "delete durable", route.Repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeleteDurableResponse, error) {
-		r, err := call(ctx, admin)
-		known := clienterr.FromStatus("", err)
-		if doubtful && errors.Is(known, ErrNoSuchDurable) {
-			return r, nil // the attempt before has deleted it
-		}
-		doubtful = doubtful || errors.Is(known, ErrUnavailable) || errors.Is(known, ErrOutcomeUnknown)
-		return r, err
-	})
+	_, err := route.Ask(ctx, a.c.router, "delete durable", route.Repeats,
+		func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.DeleteDurableResponse, error) {
+			r, err := call(ctx, admin)
+			known := clienterr.FromStatus("", err)
+			if doubtful && errors.Is(known, ErrNoSuchDurable) {
+				return r, nil // the attempt before has deleted it
+			}
+			doubtful = doubtful || errors.Is(known, ErrUnavailable) || errors.Is(known, ErrOutcomeUnknown)
+			return r, err
+		})
 	return err
 }
 

@@ -55,13 +55,14 @@ var (
 	ErrKindMismatch    = clienterr.Sentinel("KIND_MISMATCH", "the durable is of another kind")
 	ErrNoTemplate      = clienterr.Sentinel("NO_TEMPLATE", "the endpoint has no template of that kind")
 
-	ErrMessageTooLarge  = clienterr.Sentinel("MESSAGE_TOO_LARGE", "the message is too large")
-	ErrBatchTooLarge    = clienterr.Sentinel("BATCH_TOO_LARGE", "the batch is too large")
-	ErrBatchCorrupt     = clienterr.Sentinel("BATCH_CORRUPT", "the batch is corrupt")
-	ErrStoreFull        = clienterr.Sentinel("STORE_FULL", "the store is full")
-	ErrSequenceGap      = clienterr.Sentinel("SEQUENCE_GAP", "a batch of the session is missing")
-	ErrSequenceReused   = clienterr.Sentinel("SEQUENCE_REUSED", "the session stored another batch under that sequence")
-	ErrReceiptForgotten = clienterr.Sentinel("RECEIPT_FORGOTTEN", "the batch was stored before, but the store no longer has its receipt") // with ErrOutcomeUnknown: a transaction that may have been refused
+	ErrMessageTooLarge = clienterr.Sentinel("MESSAGE_TOO_LARGE", "the message is too large")
+	ErrBatchTooLarge   = clienterr.Sentinel("BATCH_TOO_LARGE", "the batch is too large")
+	ErrBatchCorrupt    = clienterr.Sentinel("BATCH_CORRUPT", "the batch is corrupt")
+	ErrStoreFull       = clienterr.Sentinel("STORE_FULL", "the store is full")
+	ErrSequenceGap     = clienterr.Sentinel("SEQUENCE_GAP", "a batch of the session is missing")
+	ErrSequenceReused  = clienterr.Sentinel("SEQUENCE_REUSED", "the session stored another batch under that sequence")
+	// ErrReceiptForgotten comes with ErrOutcomeUnknown for a transaction that may have been refused.
+	ErrReceiptForgotten = clienterr.Sentinel("RECEIPT_FORGOTTEN", "the batch was stored before, but the store no longer has its receipt")
 	ErrAborted          = clienterr.Sentinel("ABORTED", "an earlier batch was rejected")
 	ErrSessionUnknown   = clienterr.Sentinel("SESSION_UNKNOWN", "the publisher session is unknown")
 	// ErrConflict means that nothing of a transaction was done. Check for ErrDeliveryGone first, which also matches ErrConflict.

@@ -168,7 +168,8 @@ func (m *membership) receive(l *joinLink) error {
 		if err != nil {
 			return l.Reason(err)
 		}
-		if l.Heard(); r.Place != nil {
+		l.Heard()
+		if r.Place != nil {
 			if !addKept(r.Place, known) {
 				return clienterr.Refusal(ErrInternal, nil, "server %s has named members that it did not send before", l.Address)
 			}

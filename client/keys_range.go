@@ -189,5 +189,6 @@ func (r *ranging) pass(l *keysLink, v *perdurepb.KeyedValue, early bool) error {
 }
 
 func (r *ranging) changed() error {
-	return clienterr.Refusal(ErrCompacted, nil, "no server can continue after key %q, because too much has changed since the range began; read it again", r.yielded.last)
+	return clienterr.Refusal(ErrCompacted, nil, "no server can continue after key %q, because too much has changed since the range began; read it again",
+		r.yielded.last)
 }

@@ -65,7 +65,8 @@ func Token(token string) Credentials {
 	if token == "" || strings.ContainsFunc(token, func(r rune) bool { return r <= ' ' || r > '~' }) {
 		c.login.Problem = "the token is empty, or has characters that no token has"
 	} else if len(token) > maxToken {
-		c.login.Problem = fmt.Sprintf("the token has %d bytes, and all headers of a call may have %d; have the issuer put fewer groups or claims into it", len(token), maxToken)
+		c.login.Problem = fmt.Sprintf("the token has %d bytes, and all headers of a call may have %d; have the issuer put fewer groups or claims into it",
+			len(token), maxToken)
 	}
 	return c
 }

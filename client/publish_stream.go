@@ -214,7 +214,8 @@ func (p *Publisher) attach(l *publishLink) error {
 		p.broken(clienterr.Refusal(ErrSessionUnknown, nil, "server %s does not know the session", l.Address))
 	}
 	if !ok {
-		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: fmt.Sprintf("server %s has stored up to batch %d of the session, which does not fit what was sent", l.Address, l.opened.LastSequence)}
+		p.mu.down = &Error{Reason: "SESSION_UNKNOWN", Retryable: true, Message: fmt.Sprintf("server %s has stored up to batch %d of the session, "+
+			"which does not fit what was sent", l.Address, l.opened.LastSequence)}
 		p.broken(p.mu.down)
 		return p.mu.down
 	}

@@ -97,14 +97,15 @@ func (c *Client) resolveSubjects(ctx context.Context, subjects []string, turn in
 	for tries := route.RetryFor(c.cfg.Retry); ; {
 		servers := r.Readers(r.Known())
 		servers = slices.Concat(servers[turn%len(servers):], servers[:turn%len(servers)])
-		answer, _, err := route.FirstAnswer(ctx, servers, "subject", subjects[0], func(ctx context.Context, address string) (*perdurepb.ResolveSubjectsResponse, error) {
-			cc, err := r.Conn(address)
-			if err != nil {
-				return nil, err
-			}
-			answer, err := perdurepb.NewMessagesClient(cc).ResolveSubjects(ctx, request)
-			return answer, clienterr.FromCall(ctx, address, err)
-		})
+		answer, _, err := route.FirstAnswer(ctx, servers, "subject", subjects[0],
+			func(ctx context.Context, address string) (*perdurepb.ResolveSubjectsResponse, error) {
+				cc, err := r.Conn(address)
+				if err != nil {
+					return nil, err
+				}
+				answer, err := perdurepb.NewMessagesClient(cc).ResolveSubjects(ctx, request)
+				return answer, clienterr.FromCall(ctx, address, err)
+			})
 		if err == nil {
 			return answer, nil
 		}

@@ -8,7 +8,8 @@ import (
 
 // errReplaced is the error of an acknowledgement whose delivery is from before the
 // state of the durable was replaced.
-var errReplaced = clienterr.Refusal(ErrEpochChanged, nil, "the durable was rewound, or the content of its store was replaced, since the message was delivered; messages that the durable still wants are delivered again")
+var errReplaced = clienterr.Refusal(ErrEpochChanged, nil, "the durable was rewound, or the content of its store was replaced, "+
+	"since the message was delivered; messages that the durable still wants are delivered again")
 
 // givenBack is the outcome of AckSync after Nack.
 var givenBack = func() *syncAck {

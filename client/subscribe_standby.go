@@ -42,7 +42,8 @@ func (s *Subscription) checkTurn(ctx context.Context) error {
 	}
 	_, err := s.c.together(ctx, []string{s.endpoint, c.group.membership.request.Endpoint})
 	if errors.Is(err, ErrInvalidArgument) {
-		return clienterr.Refusal(ErrInvalidArgument, nil, "group %q lives in another cluster or storage class than endpoint %q; join it there", c.group.Name(), s.endpoint)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "group %q lives in another cluster or storage class than endpoint %q; join it there",
+			c.group.Name(), s.endpoint)
 	}
 	return err
 }

@@ -19,13 +19,14 @@ func (s *Subscription) Unsubscribe(ctx context.Context) error {
 	opened := s.mu.opened
 	s.mu.leaving = true
 	s.mu.Unlock()
-	_, err := route.Ask(ctx, s.c.router, "unsubscribe", route.Repeats, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.UnsubscribeResponse, error) {
-		// Each try names the newest stream: the subscription may have moved to another leader.
-		return admin.Unsubscribe(ctx, &perdurepb.UnsubscribeRequest{
-			Endpoint: s.endpoint, Durable: opened.Durable, DurableId: opened.DurableId, Subscription: s.opened().Subscription, Process: s.c.process,
-			Store: opened.Store, Holders: append(s.c.closedHolders(), s.id),
+	_, err := route.Ask(ctx, s.c.router, "unsubscribe", route.Repeats,
+		func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.UnsubscribeResponse, error) {
+			// Each try names the newest stream: the subscription may have moved to another leader.
+			return admin.Unsubscribe(ctx, &perdurepb.UnsubscribeRequest{
+				Endpoint: s.endpoint, Durable: opened.Durable, DurableId: opened.DurableId, Subscription: s.opened().Subscription, Process: s.c.process,
+				Store: opened.Store, Holders: append(s.c.closedHolders(), s.id),
+			})
 		})
-	})
 	if err != nil {
 		s.mu.Lock()
 		s.mu.leaving = false

@@ -157,7 +157,8 @@ func (r *tableReader) skipTo(id message.ID, head *perdurepb.BrowseOpened) error 
 	}
 	r.skipPuts(id, head)
 	if id < r.position {
-		return clienterr.Refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers", r.position, id)
+		return clienterr.Refusal(ErrCorrupt, nil, "the table includes message %v, but its store ends at %v; delete the table's log, and start it without peers",
+			r.position, id)
 	}
 	if id > r.position { // also at the end of an epoch, unless a fork says where that ended
 		if err := r.miss(r.position+1, id); err != nil {

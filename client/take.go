@@ -70,7 +70,8 @@ func (c *Caller) proto() *perdurepb.Caller {
 
 func (o TakeOptions) validate() error {
 	if o.Max < 0 || o.Max > MaxTake || o.MaxBytes < 0 || o.Wait < 0 {
-		return clienterr.Refusal(ErrInvalidArgument, nil, "a take of %d messages and %d bytes, with a wait of %v: none may be negative, and at most %d messages are allowed", o.Max, o.MaxBytes, o.Wait, MaxTake)
+		return clienterr.Refusal(ErrInvalidArgument, nil, "a take of %d messages and %d bytes, with a wait of %v: none may be negative, "+
+			"and at most %d messages are allowed", o.Max, o.MaxBytes, o.Wait, MaxTake)
 	}
 	return checkLease(o.Lease)
 }

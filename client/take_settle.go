@@ -132,9 +132,11 @@ func newSettleCall(key takeKey, settlements []Settlement) (*settleCall, error) {
 }
 
 var (
-	errLeaseOver    = clienterr.Refusal(ErrNotOwner, nil, "the lease of the message has ended; a later delivery has it, or will have it")
-	errOtherStore   = clienterr.Refusal(ErrInvalidArgument, nil, "the receipt belongs to another store; settle it at the endpoint through which the message was taken")
-	errOtherLineage = clienterr.Refusal(ErrEpochChanged, nil, "the durable was rewound, created again or restored since the message was taken; it delivers its pending messages again")
+	errLeaseOver  = clienterr.Refusal(ErrNotOwner, nil, "the lease of the message has ended; a later delivery has it, or will have it")
+	errOtherStore = clienterr.Refusal(ErrInvalidArgument, nil,
+		"the receipt belongs to another store; settle it at the endpoint through which the message was taken")
+	errOtherLineage = clienterr.Refusal(ErrEpochChanged, nil,
+		"the durable was rewound, created again or restored since the message was taken; it delivers its pending messages again")
 )
 
 // refuse takes the refusals of a SettleResult that belong to the call, and returns the rest.

@@ -420,7 +420,8 @@ func (s *takeStream) look(l *takeLink, used time.Time) time.Time {
 		s.endIfIdle()
 	}
 	s.mu.Unlock()
-	if l.Late(oldest); l.MayMove(owed) {
+	l.Late(oldest)
+	if l.MayMove(owed) {
 		l.Move()
 	}
 	return used

@@ -18,7 +18,8 @@ func (t *Tx) Put(m *Map, key string, value []byte, opts ...PutOption) *Tx {
 		return t
 	}
 	if slices.ContainsFunc(t.deleted[key], m.sharesKeys) {
-		return t.fail(clienterr.Refusal(ErrInvalidArgument, nil, "it deletes key %q of map %s and then sets it, but the cluster deletes last; omit the Delete", key, m.durable()))
+		return t.fail(clienterr.Refusal(ErrInvalidArgument, nil, "it deletes key %q of map %s and then sets it, but the cluster deletes last; omit the Delete",
+			key, m.durable()))
 	}
 	return t.post(m.endpoint, m, m.message(key, value, opts))
 }

@@ -20,7 +20,7 @@ import (
 //	8       8     term in which the leader decided it
 //	16      8     stamp: cluster time T, nanoseconds since 1970
 //	24      16    trace id, if flag 4
-//	…             commands: length (4), bytes; a correction of the time has none (see replica_time.go)
+//	…             commands: length (4), bytes; a correction of the time has none (see log_time.go)
 //
 // A command begins with its kind, which is the machine's business. The checksum is
 // computed once, by the leader that seals the entry, and travels with it. The

@@ -11,7 +11,7 @@ type Entry struct {
 	Index uint64
 	Term  uint64
 	// Stamp is the cluster time T of the entry in nanoseconds since 1970. An entry with commands never
-	// lowers it. From [LevelSteady] on, an entry without commands may set it to any time; see replica_time.go.
+	// lowers it. From [LevelSteady] on, an entry without commands may set it to any time; see log_time.go.
 	Stamp int64
 	// Commands are the commands merged into the entry, in order. They alias the
 	// entry: a machine may remember where they are, never the slices. Empty for

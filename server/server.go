@@ -227,7 +227,8 @@ func (s *Server) start(ctx context.Context, network Network, core []CoreServer, 
 		return err
 	}
 
-	services := s.relay.Offer(guard.GRPCService{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs}, guard.GRPCService{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
+	services := s.relay.Offer(guard.GRPCService{Desc: &perdurepb.Messages_ServiceDesc, Server: s.rpcs},
+		guard.GRPCService{Desc: &perdurepb.Admin_ServiceDesc, Server: s.rpcs})
 	services = append(services, guard.GRPCService{Desc: &healthpb.Health_ServiceDesc, Server: s.report.Health})
 	s.grpc, s.lean = s.guard.ClientServers(s.clientTLS().Clients(s.guard.Secured), s.config.leanShare(), s.relay.Carry, services)
 	s.ops = s.newWeb(mostOperators)

@@ -22,7 +22,8 @@ type Suspension struct {
 // is acknowledged or taken back, which takes up to the cluster's suspend_grace. It
 // may be called again.
 func (a *Client) SuspendCluster(ctx context.Context, cluster string) (*Suspension, error) {
-	r, err := route.Ask(ctx, a.router, "suspend cluster", route.Repeats, route.RPC(perdurepb.AdminClient.SuspendCluster, &perdurepb.SuspendClusterRequest{Cluster: cluster}))
+	r, err := route.Ask(ctx, a.router, "suspend cluster", route.Repeats,
+		route.RPC(perdurepb.AdminClient.SuspendCluster, &perdurepb.SuspendClusterRequest{Cluster: cluster}))
 	if err != nil {
 		return nil, err
 	}
@@ -32,7 +33,8 @@ func (a *Client) SuspendCluster(ctx context.Context, cluster string) (*Suspensio
 // ResumeCluster ends the suspension of a cluster. Waiting publishers and
 // subscribers continue by themselves.
 func (a *Client) ResumeCluster(ctx context.Context, cluster string) error {
-	_, err := route.Ask(ctx, a.router, "resume cluster", route.Repeats, route.RPC(perdurepb.AdminClient.ResumeCluster, &perdurepb.ResumeClusterRequest{Cluster: cluster}))
+	_, err := route.Ask(ctx, a.router, "resume cluster", route.Repeats,
+		route.RPC(perdurepb.AdminClient.ResumeCluster, &perdurepb.ResumeClusterRequest{Cluster: cluster}))
 	return err
 }
 

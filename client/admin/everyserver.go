@@ -64,14 +64,16 @@ func askServer[R namedAnswer](ctx context.Context, router *route.Router, s named
 	case errors.Is(err, context.DeadlineExceeded):
 		err = clienterr.Refusal(client.ErrUnavailable, nil, "server %s does not answer within %v", s.address, timeout)
 	case err == nil && r.GetServer() != s.name:
-		err = clienterr.Refusal(client.ErrUnavailable, nil, "server %s answers at %s, which is the address of %s; correct --advertise-client", r.GetServer(), s.address, s.name)
+		err = clienterr.Refusal(client.ErrUnavailable, nil, "server %s answers at %s, which is the address of %s; correct --advertise-client",
+			r.GetServer(), s.address, s.name)
 	}
 	return r, err
 }
 
 // askServers calls the servers at the same time. It returns the answers, and why the other servers
 // gave none. It returns an error if no server answered.
-func askServers[R namedAnswer](ctx context.Context, router *route.Router, what string, servers []namedServer, call func(namedServer) route.Call[R]) ([]R, []ServerProblem, error) {
+func askServers[R namedAnswer](ctx context.Context, router *route.Router, what string, servers []namedServer, call func(namedServer) route.Call[R]) ([]R,
+	[]ServerProblem, error) {
 	all, errs := make([]R, len(servers)), make([]error, len(servers))
 	var asking sync.WaitGroup
 	for i, s := range servers {

@@ -25,7 +25,8 @@ type Raised struct {
 //
 // If a server does not know the level, the error names it. RaiseLevel may be called again.
 func (a *Client) RaiseLevel(ctx context.Context, cluster string) (*Raised, error) {
-	r, err := route.Ask(ctx, a.router, "raise the level", route.Repeats, route.RPC(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}))
+	r, err := route.Ask(ctx, a.router, "raise the level", route.Repeats,
+		route.RPC(perdurepb.AdminClient.RaiseLevel, &perdurepb.RaiseLevelRequest{Cluster: cluster}))
 	if err != nil {
 		return nil, err
 	}
@@ -51,7 +52,8 @@ func (a *Client) RaiseLevels(ctx context.Context) ([]Raised, error) {
 		}
 	}
 	if len(old) > 0 {
-		return nil, clienterr.Refusal(client.ErrInvalidArgument, nil, "nothing was changed: these servers run a release that does not know level %d: %s; upgrade them first",
+		return nil, clienterr.Refusal(client.ErrInvalidArgument, nil,
+			"nothing was changed: these servers run a release that does not know level %d: %s; upgrade them first",
 			newest, strings.Join(old, ", "))
 	}
 	realm, err := a.RaiseLevel(ctx, "")

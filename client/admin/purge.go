@@ -112,6 +112,7 @@ func (a *Client) purge(ctx context.Context, store, durable string, last message.
 			return 0, nil
 		}
 	}
-	r, err := route.Ask(ctx, a.router, "purge", route.Repeats, route.RPC(perdurepb.AdminClient.Purge, &perdurepb.PurgeRequest{Store: store, Durable: durable, LastId: uint64(last)}))
+	r, err := route.Ask(ctx, a.router, "purge", route.Repeats,
+		route.RPC(perdurepb.AdminClient.Purge, &perdurepb.PurgeRequest{Store: store, Durable: durable, LastId: uint64(last)}))
 	return r.GetMessages(), err
 }

@@ -93,7 +93,8 @@ func (a *Client) LockRealm(ctx context.Context, owner string, lease time.Duratio
 // UnlockRealm ends the edit lock of an owner. With steal, it ends the lock of any owner. It succeeds
 // if there is no lock.
 func (a *Client) UnlockRealm(ctx context.Context, owner string, steal bool) error {
-	_, err := route.Ask(ctx, a.router, "unlock realm", route.Repeats, route.RPC(perdurepb.AdminClient.UnlockRealm, &perdurepb.UnlockRealmRequest{Owner: owner, Steal: steal}))
+	_, err := route.Ask(ctx, a.router, "unlock realm", route.Repeats,
+		route.RPC(perdurepb.AdminClient.UnlockRealm, &perdurepb.UnlockRealmRequest{Owner: owner, Steal: steal}))
 	return err
 }
 

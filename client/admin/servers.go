@@ -81,13 +81,6 @@ func (a *Client) RemoveServer(ctx context.Context, server string, opts ...client
 	return r.GetRemoved(), err
 }
 
-// StopServer stops a server as SIGTERM does: the server hands over leadership and
-// ends. StopServer returns when the server begins to stop.
-func (a *Client) StopServer(ctx context.Context, server string) error {
-	_, err := route.Ask(ctx, a.router, "stop server", route.Repeats, route.RPC(perdurepb.AdminClient.StopServer, &perdurepb.StopServerRequest{Server: server}))
-	return err
-}
-
 // DisconnectClient ends all streams of a client, which it names by ID or name, and returns how many there were.
 // The client sees ErrDisconnected, and continues at once as after every lost connection. With keepOut,
 // the servers refuse it for that time. They do not remember that after a restart.

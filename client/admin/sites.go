@@ -148,7 +148,8 @@ type SiteRelease struct {
 // empty cluster stands for all that stand by in the site. If the site is promoted meanwhile, both sites confirm messages.
 func (a *Client) ReleaseSite(ctx context.Context, site, cluster string) (*SiteRelease, error) {
 	a.router.PreferAnswering(ctx)
-	r, err := route.Ask(ctx, a.router, "release site", route.Repeats, route.RPC(perdurepb.AdminClient.ReleaseSite, &perdurepb.ReleaseSiteRequest{Site: site, Cluster: cluster}))
+	r, err := route.Ask(ctx, a.router, "release site", route.Repeats,
+		route.RPC(perdurepb.AdminClient.ReleaseSite, &perdurepb.ReleaseSiteRequest{Site: site, Cluster: cluster}))
 	if err != nil {
 		return nil, err
 	}

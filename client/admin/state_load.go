@@ -228,25 +228,26 @@ func (s *stateSender) file() (sent bool, err error) {
 // loaded so far. If there is none, the error is ErrNoSuchLoad.
 func (a *Client) AbortLoad(ctx context.Context, cluster string) error {
 	tries := route.RetryFor(a.router.Config.Retry)
-	_, err := route.AskWith(ctx, a.router, "abort load", route.Repeats, tries, func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
-		ctx, server := listen(ctx, tries)
-		defer server.end()
-		stream, err := admin.LoadCluster(ctx)
-		if err != nil {
-			return nil, err
-		}
-		// If Send fails, Recv returns the reason.
-		_ = stream.Send(&perdurepb.LoadClusterRequest{Open: &perdurepb.LoadOpen{Cluster: cluster, Abort: true}})
-		for {
-			m, err := stream.Recv()
+	_, err := route.AskWith(ctx, a.router, "abort load", route.Repeats, tries,
+		func(ctx context.Context, admin perdurepb.AdminClient) (*perdurepb.StateLoaded, error) {
+			ctx, server := listen(ctx, tries)
+			defer server.end()
+			stream, err := admin.LoadCluster(ctx)
 			if err != nil {
-				return nil, broken(ctx, err)
+				return nil, err
 			}
-			server.heard(true)
-			if m.GetLoaded() != nil {
-				return m.Loaded, nil
+			// If Send fails, Recv returns the reason.
+			_ = stream.Send(&perdurepb.LoadClusterRequest{Open: &perdurepb.LoadOpen{Cluster: cluster, Abort: true}})
+			for {
+				m, err := stream.Recv()
+				if err != nil {
+					return nil, broken(ctx, err)
+				}
+				server.heard(true)
+				if m.GetLoaded() != nil {
+					return m.Loaded, nil
+				}
 			}
-		}
-	})
+		})
 	return err
 }

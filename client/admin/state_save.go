@@ -145,7 +145,8 @@ func (l *listener) heard(advanced bool) {
 	if !advanced {
 		return
 	}
-	if l.tries.Begun = l.begun; l.begun <= maxBegun {
+	l.tries.Begun = l.begun
+	if l.begun <= maxBegun {
 		l.tries.Since = time.Now()
 	}
 }

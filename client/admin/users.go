@@ -61,7 +61,8 @@ func (a *Client) RotatePassword(ctx context.Context, name, password string, keep
 		return err
 	}
 	if status.GetLevel() < rotationLevel {
-		return clienterr.During(clienterr.Refusal(client.ErrInvalidArgument, nil, "a second password needs level %d; upgrade all servers, and run perdure realm upgrade", rotationLevel), what)
+		return clienterr.During(clienterr.Refusal(client.ErrInvalidArgument, nil,
+			"a second password needs level %d; upgrade all servers, and run perdure realm upgrade", rotationLevel), what)
 	}
 	_, err = a.setPassword(ctx, what, password, &perdurepb.PutUserRequest{Name: name, Change: true, KeepOldMs: uint64(keepOld.Milliseconds())})
 	return err

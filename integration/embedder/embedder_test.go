@@ -14,7 +14,6 @@ import (
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/embedded"
 	"github.com/perdure/perdure/server"
 )
@@ -99,7 +98,7 @@ func TestWholeServer(t *testing.T) {
 		}
 	}
 
-	if err := admin.New(c).StopServer(ctx, "s1"); err != nil {
+	if err := c.Admin().StopServer(ctx, "s1"); err != nil {
 		t.Fatal(err)
 	}
 	if err := <-ended; err != nil || ctx.Err() != nil {

@@ -18,7 +18,7 @@
 // Each field belongs to the struct that lasts as long as the field must. Each struct
 // contains the next one:
 //
-//	Service          service.go         as long as the replica
+//	Core             service.go         as long as the replica
 //	termState        state_term.go      one term as leader
 //	dispatchState    state_dispatch.go  until a load replaces stores
 //	durableDispatch  state_durable.go   until its durable is deleted, rewound or otherwise restarted

@@ -91,7 +91,7 @@ type Subscription struct {
 	// Room is the credit for messages that are not stored, in bytes.
 	Room uint64
 
-	// Clock times the messages that the subscriber holds. The owner stops it with Service.StopClock.
+	// Clock times the messages that the subscriber holds. The owner stops it with Core.StopClock.
 	Clock dispatch.Clock
 
 	left     int64 // messages of credit; see Steer for less than 0

@@ -39,7 +39,7 @@ type Taker struct {
 	Ended func(perdurepb.Reason)
 	// Served, if not nil, gets each delivery of a take before the log has its lease. A simulation judges the choice then.
 	Served func(Delivery)
-	// Clock, if not nil, times the leases that the stream has taken, and so outlasts it. The owner stops it with Service.StopClock.
+	// Clock, if not nil, times the leases that the stream has taken, and so outlasts it. The owner stops it with Core.StopClock.
 	Clock *dispatch.Clock
 
 	of    *durableDispatch // nil unless the stream is open

@@ -154,8 +154,12 @@ func (r *askRound) note(err error, named *clienterr.Leader) {
 	if named != nil && named.Server != "" {
 		err = Unanswered(named.Server, err)
 	}
-	var kept *NoAnswer
-	if r.trouble == nil || isFault(err) || errors.Is(r.trouble, clienterr.ErrUnavailable) && (named != nil || !errors.Is(err, clienterr.ErrUnavailable)) && !(errors.As(r.trouble, &kept) && errors.Is(err, clienterr.ErrUnavailable)) {
+	silent := errors.Is(err, clienterr.ErrUnavailable)
+	switch {
+	case r.trouble == nil, isFault(err):
+		r.trouble = err
+	case !errors.Is(r.trouble, clienterr.ErrUnavailable): // it is an answer
+	case !silent, named != nil && !errors.As(r.trouble, new(*NoAnswer)):
 		r.trouble = err
 	}
 }

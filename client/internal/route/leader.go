@@ -124,7 +124,8 @@ func (s Seeking) round(ctx context.Context, try func(context.Context, string) er
 				queue = append(slices.Delete(queue, i, i+1), s.avoid)
 			}
 			if len(queue) == 0 {
-				return &clienterr.Error{Reason: "NO_LEADER", Retryable: true, Message: fmt.Sprintf("cluster %q of endpoint %q has no server that takes clients", route.Cluster, s.Endpoint)}
+				return &clienterr.Error{Reason: "NO_LEADER", Retryable: true,
+					Message: fmt.Sprintf("cluster %q of endpoint %q has no server that takes clients", route.Cluster, s.Endpoint)}
 			}
 		}
 		address := queue[0]
@@ -194,7 +195,8 @@ func (r *Router) resolveAmong(ctx context.Context, servers []string, endpoint st
 // fails or is slow. The first answer counts; by is the server that gave it. If no server
 // knows the name, firstAnswer returns a permanent error rather than the error of a
 // server that it could not reach.
-func FirstAnswer[R any](ctx context.Context, servers []string, what, name string, askAt func(context.Context, string) (*R, error)) (route *R, by string, err error) {
+func FirstAnswer[R any](ctx context.Context, servers []string, what, name string, askAt func(context.Context, string) (*R, error)) (route *R, by string,
+	err error) {
 	type answer struct {
 		address string
 		route   *R
@@ -248,7 +250,8 @@ func FirstAnswer[R any](ctx context.Context, servers []string, what, name string
 	if errors.As(why, &answered) && answered.Reason != "UNAVAILABLE" {
 		return nil, "", why
 	}
-	return nil, "", clienterr.Temporary(clienterr.ErrUnavailable, errs[0], "none of %s says where %s %q leads: %v", strings.Join(servers, ", "), what, name, errs[0])
+	return nil, "", clienterr.Temporary(clienterr.ErrUnavailable, errs[0], "none of %s says where %s %q leads: %v",
+		strings.Join(servers, ", "), what, name, errs[0])
 }
 
 // resolveAt asks one server, if it can be reached directly.

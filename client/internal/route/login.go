@@ -53,7 +53,8 @@ func (c *Config) MayLogIn(address string) error {
 	case c.Login.Header == nil, c.TLS != nil, OnThisMachine(address), c.Login.Password && c.PlainLogin:
 		return nil
 	case c.Login.Password:
-		return clienterr.Refusal(clienterr.ErrInvalidArgument, nil, text+"; or allow it with client.WithPlainLogin, --plain-login or %s=true", "password", address, PlainLoginVariable)
+		return clienterr.Refusal(clienterr.ErrInvalidArgument, nil, text+"; or allow it with client.WithPlainLogin, --plain-login or %s=true", "password",
+			address, PlainLoginVariable)
 	}
 	return clienterr.Refusal(clienterr.ErrInvalidArgument, nil, text, "token", address)
 }

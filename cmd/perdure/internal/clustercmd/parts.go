@@ -40,7 +40,8 @@ func saveParts(ctx context.Context, c *client.Client, cluster string, o *saveOpt
 	files := []SavedFile{}
 	for _, chosen := range parts {
 		name, part := chosen.Name, *o
-		if part.stores = chosen.Stores; o.output != "" && len(parts) > 1 {
+		part.stores = chosen.Stores
+		if o.output != "" && len(parts) > 1 {
 			part.output = partFile(o.output, name)
 		}
 		saved, err := save(name, &part)

@@ -11,7 +11,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 )
 
@@ -161,7 +160,7 @@ func connectEach(ctx context.Context, conn *cli.Connection, servers []client.Ser
 func stopServers(ctx context.Context, c *client.Client, chosen []client.ServerStatus) (done []StoppedServer, err error) {
 	var errs []error
 	for _, s := range chosen {
-		if err := admin.New(c).StopServer(ctx, s.Name); err != nil {
+		if err := c.Admin().StopServer(ctx, s.Name); err != nil {
 			errs = append(errs, fmt.Errorf("server %s: %w", s.Name, err))
 			continue
 		}

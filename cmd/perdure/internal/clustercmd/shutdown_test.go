@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cmd/perdure/internal/cli"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -30,7 +29,7 @@ func TestConnectEach(t *testing.T) {
 	defer cli.CloseClient(c)
 	cluster.Kill("s1")
 	for _, name := range []string{"s2", "s3"} {
-		if err := admin.New(c).StopServer(t.Context(), name); err != nil {
+		if err := c.Admin().StopServer(t.Context(), name); err != nil {
 			t.Errorf("server %s: %v", name, err)
 		}
 	}

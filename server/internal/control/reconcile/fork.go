@@ -28,7 +28,8 @@ const tokenLead = time.Minute
 // proposeDefinition proposes a definition. The first one of a cluster that was formed again is its fork. After a
 // promotion each one is: the old site may have used a store that this log has not defined yet. So is one that
 // revives a store.
-func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, command []byte, first, revives bool) (_ store.Result, err error) {
+func (r *Reconciler) proposeDefinition(ctx context.Context, c *catalog.ClusterView, h *hosted.Member, command []byte, first, revives bool) (_ store.Result,
+	err error) {
 	if first && c.Epoch > 0 || c.InPlace || revives {
 		if command, err = r.withFork(ctx, c, h, command); err != nil {
 			return store.Result{}, err
