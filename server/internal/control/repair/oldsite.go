@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"context"
 	"slices"
 
 	"github.com/perdure/perdure/cluster"
@@ -56,28 +55,6 @@ func (rp *Repairer) forsakenCopies(v *catalog.View, c *catalog.ClusterView) (lis
 		}
 	}
 	return list
-}
-
-// retireForsaken sets the forsaken copies aside in the background, one after the other, and deletes them. It does not
-// wait for a new replica or a leader: a copy in memory would not survive the next restart.
-func (rp *Repairer) retireForsaken(ctx context.Context, v *catalog.View) {
-	defer rp.promotion.Store(v.Promotions.Number())
-	if !slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return len(rp.forsakenCopies(v, &c)) > 0 }) || !rp.forsaking.CompareAndSwap(false, true) {
-		return
-	}
-	rp.Process.Go(func() {
-		defer rp.forsaking.Store(false)
-		for i := range v.Clusters {
-			c := &v.Clusters[i]
-			if !rp.saving.Begin(c.ID) {
-				continue
-			}
-			for _, l := range rp.forsakenCopies(v, c) {
-				rp.retireNow(ctx, v, l)
-			}
-			rp.saving.End(c.ID)
-		}
-	})
 }
 
 // SetsAside reports whether this server may have a copy of a cluster or of its parts that is not set aside yet.

@@ -324,48 +324,6 @@ func (rp *Repairer) retireReplica(ctx context.Context, c *catalog.ClusterView, s
 	}
 }
 
-// removeOldCopies deletes the copies from earlier epochs of a cluster, once the cluster has the
-// content with which its present epoch begins. Copies of earlier eras belong to retireForsaken.
-func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Member) {
-	for _, h := range list {
-		c := v.ClusterByID(h.Cluster)
-		if c.Epoch == 0 {
-			continue
-		}
-		due := c.StateHash == "" && h.Running()
-		mayBeAbsent := h.Late && rp.KeepsOutdated(c)
-		if !due && !mayBeAbsent {
-			continue
-		}
-		if !rp.saving.Begin(c.ID) {
-			continue // it is being done; a replica may get the number of a copy that is deleted now
-		}
-		var old []leftover
-		for d := range datadir.Modes { // the durability may have changed since
-			for _, id := range rp.outdated(d, c) {
-				if !rp.forsaken(c, d, id) {
-					old = append(old, leftover{cluster: c, service: h.Name, durability: d, copy: id, successor: h})
-				}
-			}
-		}
-		for _, l := range old {
-			if err := rp.recordAbsence(l); err != nil {
-				rp.Process.Logger.Warn("an old copy is not marked yet as one that may have lost messages", "cluster", c.Name, "service", h.Name, "err", err)
-			}
-		}
-		if !due || len(old) == 0 {
-			rp.saving.End(c.ID)
-			continue
-		}
-		rp.Process.Go(func() {
-			defer rp.saving.End(c.ID)
-			for _, l := range old {
-				rp.retireNow(ctx, v, l)
-			}
-		})
-	}
-}
-
 // KeepsOutdated reports whether this server has a copy of a cluster that no service has any more.
 func (rp *Repairer) KeepsOutdated(c *catalog.ClusterView) bool {
 	for d := range datadir.Modes {

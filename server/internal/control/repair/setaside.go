@@ -34,64 +34,6 @@ type leftover struct {
 	successor  *hosted.Member // the same service in the present epoch, if the copy is from an earlier one
 }
 
-// RetireService deletes the copy of a service that the realm does not have any more.
-func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Member) {
-	rp.retire(v, leftover{cluster: h.Known, service: h.Name, durability: h.Durability, copy: h.Copy})
-}
-
-// retire deletes a leftover. In a realm that was formed again, that takes a while: see retireAll.
-func (rp *Repairer) retire(v *catalog.View, l leftover) {
-	if !v.Forced() {
-		err := rp.removeCopy(l)
-		if err == nil {
-			return
-		}
-		rp.Process.Logger.Error("the copy of a removed service is still here", "cluster", l.cluster.Name, "service", l.service, "err", err)
-	}
-	rp.leftovers.Store(l.copy, l)
-}
-
-// retireAll deletes the leftovers in the background, and sets their messages aside if necessary. It
-// tries again in each pass.
-func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
-	var all []leftover
-	for _, l := range rp.leftovers.Range {
-		all = append(all, l.(leftover))
-	}
-	if len(all) == 0 || !rp.retiring.CompareAndSwap(false, true) {
-		return
-	}
-	rp.Process.Go(func() {
-		defer rp.retiring.Store(false)
-		for _, l := range all {
-			if !rp.saving.Begin(l.cluster.ID) {
-				continue // removeOldCopies may work on the same copy
-			}
-			if rp.retireNow(ctx, v, l) {
-				rp.leftovers.Delete(l.copy)
-			}
-			rp.saving.End(l.cluster.ID)
-		}
-	})
-}
-
-// retireNow sets the messages of a leftover aside if necessary, and deletes it. It reports whether that has
-// succeeded; otherwise the status says why not. The caller has made the cluster busy with saving.
-func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) bool {
-	err := rp.saveIfNeeded(ctx, v, l)
-	if err == nil {
-		err = rp.removeCopy(l)
-	}
-	if err == nil {
-		rp.unretired.Delete(l.copy)
-		return true
-	}
-	if rp.keep(l, err) && ctx.Err() == nil {
-		rp.Process.Logger.Warn("an old copy is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
-	}
-	return false
-}
-
 // saveIfNeeded sets the messages of a leftover aside if its cluster or the realm may have lost them.
 func (rp *Repairer) saveIfNeeded(ctx context.Context, v *catalog.View, l leftover) error {
 	log, err := rp.leftBehind(l)
@@ -102,21 +44,6 @@ func (rp *Repairer) saveIfNeeded(ctx context.Context, v *catalog.View, l leftove
 		return rp.saveLeftBehind(ctx, l, log)
 	}
 	return rp.saveIfLost(ctx, v, l)
-}
-
-// removeCopy deletes a leftover, and the record of its seat.
-func (rp *Repairer) removeCopy(l leftover) error {
-	if err := rp.Engines.Remove(l.durability, l.copy); err != nil || l.successor != nil { // then the service stays
-		return err
-	}
-	c, seat := rp.Realm.View().ClusterByID(l.cluster.ID), rp.seatOf(l.copy)
-	if c == nil || c.Service(seat) == nil { // otherwise a later replica has the seat
-		if err := rp.Seats.Take(l.cluster.ID, seat, 0); err != nil {
-			return err
-		}
-	}
-	rp.Process.Logger.Info("service removed", "cluster", l.cluster.Name, "service", l.service)
-	return nil
 }
 
 // saveIfLost sets the messages of a leftover aside, unless the realm's log has recorded its end.
