@@ -34,14 +34,14 @@ type Status struct {
 	// BuildRevision is the commit from which the answering server was built, if the server knows it.
 	BuildRevision string `json:"build_revision,omitempty"`
 	// Level says which corrections of replicated behaviour are in force in the realm group. See
-	// [Admin.RaiseLevel].
+	// perdure realm upgrade.
 	Level uint32 `json:"level"`
 	// NewestLevel is the highest level that the answering server knows. If merged, it is the
 	// highest level that all answering servers know.
 	NewestLevel uint32 `json:"newest_level"`
 	// LevelWaits says what the newest level brings, and for which step it waits. It is empty if the realm has that level.
 	LevelWaits string `json:"level_waits,omitempty"`
-	// HeldLevel is the lowest level that comes only by [Admin.RaiseLevels], or 0.
+	// HeldLevel is the lowest level that comes only by perdure realm upgrade, or 0.
 	HeldLevel uint32 `json:"held_level,omitempty"`
 	// Promotion is the number of the newest promotion of a site, or 0.
 	Promotion uint64 `json:"promotion,omitempty"`
@@ -132,7 +132,7 @@ type ClusterStatus struct {
 	Resizing bool `json:"resizing,omitempty"`
 	// OldStates are files of earlier epochs, from which the cluster was formed again.
 	OldStates []OldState `json:"old_states,omitempty"`
-	// Level says which corrections of replicated behaviour are in force. See [Admin.RaiseLevel].
+	// Level says which corrections of replicated behaviour are in force. See perdure realm upgrade.
 	Level uint32 `json:"level"`
 	// LevelWaits says what needs a higher level, and for which servers or step that level waits.
 	LevelWaits string `json:"level_waits,omitempty"`
@@ -145,7 +145,7 @@ type ClusterStatus struct {
 }
 
 // OldState is a state file that a server keeps from an earlier epoch of a cluster. Only
-// [Admin.DiscardState] deletes it.
+// perdure cluster discard deletes it.
 type OldState struct {
 	Server   string `json:"server"`
 	File     string `json:"file"` // in the state directory of the server

@@ -35,7 +35,7 @@ func (s GroupState) Active() bool { return s.Ordinal == 1 }
 type Member struct {
 	Ordinal    int
 	Client     string // see WithName
-	ClientID   string // for Admin.DisconnectClient; only Admin.Groups and Admin.Locks tell it
+	ClientID   string // as in ClientInfo; only Admin.Groups and Admin.Locks tell it
 	Descriptor string
 	Weight     uint32
 	Lease      time.Duration

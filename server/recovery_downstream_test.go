@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/perdure/perdure/client"
+	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 )
 
@@ -48,7 +49,7 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 				w.losesUncrossed(func() { w.pub("work", "1", "2", "3", "4") })
 				w.pub("end", "a")
 				lost := w.plans(ofMain, "")
-				w.refuses(lost, "a link to "+name+" 4", "--store work --without "+name)
+				w.refuses(lost, "a link to "+name+" 4", "durable few of store end discards")
 				w.has("end", "a")
 				w.has("work", "1 2 3 4")
 				w.redefine("message_limit: 3, discard: oldest", "message_limit: 5, discard: refuse")
@@ -66,18 +67,21 @@ func TestWayBackKeepsNewerMessagesBehindLinks(t *testing.T) {
 func TestWayBackRefusesLinksToAllThatDiscards(t *testing.T) {
 	t.Parallel()
 	const relay = "links: [{name: up, from: work, to: end}, {name: on, from: end, to: hub, relay: true, message_limit: 9, discard: oldest}]\n"
-	for name, c := range map[string]struct{ end, links, cause string }{
-		"bytes":     {"durables: [{name: small, type: standard, byte_limit: 4KiB, discard: newest}]", toEnd, "durable small of store end"},
-		"retention": {"retention: {messages: 9}", toEnd, "retention of store end"},
-		"store":     {"message_limit: 9, retention: {time: 1h, discard: oldest}", toEnd, "retention of store end"},
-		"relay":     {"retention: {time: 1h}", relay, "a link to hub of store end"},
+	for name, c := range map[string]struct{ end, links, cause, discards, advised string }{
+		"bytes":     {"durables: [{name: small, type: standard, byte_limit: 4KiB, discard: newest}]", toEnd, "durable small", "discard: newest", "discard: refuse"},
+		"retention": {"retention: {messages: 9}", toEnd, "retention", "messages: 9", "time: 1h"},
+		"store":     {"message_limit: 9, retention: {time: 1h, discard: oldest}", toEnd, "retention", ", discard: oldest", ""},
+		"relay":     {"retention: {time: 1h}", relay, "a link to hub", "discard: oldest", "discard: refuse"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			behindLinks(t, c.end, c.links, func(_ *testing.T, w *wayBack) {
 				w.losesUncrossed(func() { w.pub("work", "1") })
-				w.refuses(w.plans(ofMain, ""), "a link to end 1", c.cause+" discards")
+				w.refuses(w.plans(ofMain, ""), "a link to end 1", c.cause+" of store end discards")
 				w.has("work", "1")
 				w.has("end", "")
+				w.redefine(c.discards, c.advised)
+				w.adds(w.plans(ofMain, ""))
+				w.has("end", "1")
 			})
 		})
 	}
@@ -113,7 +117,7 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 	t.Parallel()
 	for name, links := range map[string]string{"end": toEnd, "hub": viaHub} {
 		t.Run(name, func(t *testing.T) {
-			behindLinks(t, "durables: [{name: latest, type: last-value}]", links, func(_ *testing.T, w *wayBack) {
+			behindLinks(t, "durables: [{name: latest, type: last-value}]", links, func(t *testing.T, w *wayBack) {
 				set := func(endpoint, values string) {
 					for v := range strings.FieldsSeq(values) {
 						must(w.c.Publish(w.ctx(), endpoint, &message.Message{Key: v[:len(v)-1], Body: []byte(v)}))
@@ -125,7 +129,12 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 				set("end", "zinc9")
 				set("work", "tin9")
 				w.hasOnce("end", "gold1 tin9 zinc9")
-				w.addsEach(w.plans(ofMain, ""))
+				lost := w.plans(ofMain, "")
+				report := must(admin.New(w.c).LostMessages(w.ctx(), ofMain, func(*client.LostMessage) error { return nil }))
+				if notes := strings.Join(report.Notes, "\n"); !strings.Contains(notes, "durable latest of store end keeps each value") {
+					t.Errorf("the notes are %q", notes)
+				}
+				w.addsEach(lost)
 				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
 				w.lists(ofMain, "")
 			})

@@ -135,8 +135,9 @@ func (r *run) warnOfLinks() {
 // unwanted returns an error if the store has not taken all of its lost messages.
 func (r *run) unwanted() error {
 	if n := r.recovered.NoRoom; n > 0 && r.recovered.Unwanted == 0 {
-		return refusal("STORE_FULL", nil, "store %s has refused %s for %s: %s; then repeat the import",
-			r.input.store, usertext.Count(uint64(n), "lost message"), strings.Join(r.recovered.Full, ", "), strings.Join(r.recovered.Causes, "; "))
+		return refusal("STORE_FULL", nil, "store %s has refused %s for %s: %s",
+			r.input.store, usertext.Count(uint64(n), "lost message"), strings.Join(r.recovered.Full, ", "),
+			strings.Join(append(r.recovered.Causes, "repeat the import afterwards"), "; "))
 	}
 	if r.recovered.Unwanted == 0 {
 		return nil

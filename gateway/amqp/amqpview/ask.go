@@ -13,7 +13,7 @@ import (
 	"github.com/perdure/perdure/client/admin"
 )
 
-// Gateway is the name of the gateway in [client.Admin.AskGateway].
+// Gateway is the name of the gateway in [admin.Client.AskGateway].
 const Gateway = "amqp"
 
 // Limits of a page. It ends early at either; its total then shows that more rows follow.

@@ -130,7 +130,7 @@ func (d *drill) recoverQueues(lost bool) {
 			if lost {
 				err = d.machines.WayBack(ctx, admin.New(c), "main", []string{queueStore})
 			}
-			if err != nil && full && strings.Contains(err.Error(), "is full") {
+			if err != nil && full && strings.Contains(err.Error(), "has refused") {
 				return nil
 			}
 			return err

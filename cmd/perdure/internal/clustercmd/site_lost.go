@@ -252,6 +252,9 @@ func clusterRecoverCommand(p *cli.Program) *cobra.Command {
 		if err := p.Print(*output, r, func(w io.Writer) {
 			for i := 0; stores && i < len(r.Stores); i++ {
 				fmt.Fprintf(w, "store %s has recovered %s\n", cli.Cell(r.Stores[i].Store), changesText(r.Stores[i].Stored, r.Stores[i].Deleted))
+				for _, cause := range r.Stores[i].Causes {
+					fmt.Fprintf(w, "  %s\n", usertext.Shown(cause))
+				}
 			}
 		}); err != nil {
 			return err

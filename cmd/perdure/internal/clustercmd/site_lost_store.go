@@ -89,9 +89,9 @@ func (s *StoreRecovery) left() (texts []string) {
 			s.Store, cli.CountOf(s.Unwanted, "message"), strings.Join(s.Missing, ", ")))
 	}
 	if s.NoRoom > 0 {
-		texts = append(texts, fmt.Sprintf("store %s has refused %s for %s; remove the causes, and repeat the command, "+
+		texts = append(texts, fmt.Sprintf("store %s has refused %s for %s; repeat the command when these can take them, "+
 			"or give them up with --store %[1]s --without NAME",
-			s.Store, cli.CountOf(s.NoRoom, "message"), strings.Join(s.Full, ", ")))
+			s.Store, cli.CountOf(s.NoRoom, "message"), strings.Join(s.Full, ", and for ")))
 	}
-	return append(texts, s.Causes...)
+	return texts
 }

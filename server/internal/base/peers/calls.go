@@ -58,7 +58,7 @@ const (
 	CallSiteMark    = 84
 	CallListSites   = 85
 	CallSiteRepeats = 86
-	CallSiteEnds    = 88
+	CallSiteEnds    = 88 // release 0.6 has used 87
 	CallRecall      = 90
 	CallLend        = 95
 	CallVerify      = 96

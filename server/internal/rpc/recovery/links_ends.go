@@ -26,7 +26,7 @@ type pathEndsRequest struct {
 type pathEnd struct {
 	Stores    linkPath              `json:"-"`
 	Answered  bool                  `json:"answered"`
-	Discards  string                `json:"discards"`   // the label of something that discards at a limit, or ""
+	Discards  string                `json:"discards"`   // a durable, an outlet or the retention that discards at a limit, or ""
 	Refuses   bool                  `json:"refuses"`    // something makes the link wait at a limit
 	LastValue string                `json:"last_value"` // the label of a last-value durable, or ""
 	Last      map[uint64]message.ID `json:"last"`       // the last number that it has of each series
@@ -43,7 +43,7 @@ func (e pathEnd) mayDrop(v *catalog.View) string {
 		return fmt.Sprintf("no leader of store %s says whether it discards; see perdure status, and finish a rolling upgrade first", e.Stores.end())
 	}
 	if e.Discards != "" {
-		return discardsCause(e.Discards)
+		return discardsCause(e.Discards, e.Stores.end())
 	}
 	if link := e.Stores.droppingLink(v); link != "" && e.Refuses {
 		return fmt.Sprintf("link %s drops messages while it waits for room in store %s; "+
@@ -109,13 +109,13 @@ func endOf(svc *service.Core, st store.Store, path linkPath, series []uint64) pa
 	limited := !room.Fits(math.MaxUint64, math.MaxUint64)
 	e := pathEnd{Answered: true, Refuses: limited || len(st.Refusing()) > 0, Last: st.LastNumbers(series, before)}
 	if evictsRetained {
-		e.Discards = qualifiedLabel(retentionLabel, st.Name())
+		e.Discards = statefile.RetainedName
 	}
 	back := statefile.OutletPrefix + before[len(before)-1]
 	for _, d := range st.Discarding() {
 		relays := d.Name() != back && store.Outlet{Durable: d}.Link().GetRelay()
 		if relays || !statefile.IsOutlet(d.Name()) {
-			e.Discards = qualifiedLabel(targetLabel(d.Name(), false), st.Name())
+			e.Discards = d.Name()
 		}
 	}
 	svc.Durables(st.ID(), func(d store.Durable) bool {

@@ -23,7 +23,7 @@ import (
 // Invariant: a target that has refused one message gets no later one in the same run. So the next run brings them in their order.
 //
 // For example, rio links to hq, where the durable latest keeps the newest 100 messages. The durables of rio get their lost messages,
-// and the link gets none. The operator lets latest refuse at its limit, and the next run serves the link.
+// and the link gets none. The operator gives latest a higher limit at which it refuses, and the next run serves the link.
 
 // refusals has the targets of one store that get no messages. It is valid within one turn of the group.
 type refusals struct {
@@ -64,10 +64,10 @@ func (r *refusals) has(label string) bool {
 	return ok
 }
 
-// add refuses a label, unless the cause is "". without is the argument of --without that gives its messages up. It returns the label.
-func (r *refusals) add(label, cause, without string) string {
+// add refuses a label, unless the cause is "". It returns the label.
+func (r *refusals) add(label, cause string) string {
 	if cause != "" && !r.has(label) {
-		r.labels[label] = fmt.Sprintf("%s; or give the messages up with --store %s --without %s", cause, r.st.Name(), without)
+		r.labels[label] = qualifiedLabel(label, r.st.Name()) + " waits: " + cause
 	}
 	return label
 }
@@ -81,7 +81,7 @@ func (r *refusals) keepOrder(c candidate, to string) {
 	for _, path := range r.ends.from(r.st.Name()) {
 		if path.Stores[1] == to && path.mayHave(c.LostMessage) {
 			r.add(linkOrderLabel, fmt.Sprintf("store %s may have kept a waiting message, and would get it twice out of order, "+
-				"so all targets wait with the link to %s; let that link take its messages", path.Stores.end(), to), to)
+				"so all targets wait with the link to %s; let that link take its messages", path.Stores.end(), to))
 		}
 	}
 }
@@ -103,14 +103,14 @@ func (r *refusals) checkOnward(c candidate, p targetDecision) string {
 	x, isBuffer := r.buffer(p.name)
 	switch {
 	case p.deadLetter && r.virtual:
-		return r.add(deadLetterLabel(p.name, true), r.discardsInQueues(c, p, x), cmp.Or(queueOf(p.name), p.name))
+		return r.add(deadLetterLabel(p.name, true), r.discardsInQueues(c, p, x))
 	case p.deadLetter:
-		return r.add(deadLetterLabel(p.name, false), r.discardsDeadLetters(p), to)
+		return r.add(deadLetterLabel(p.name, false), r.discardsDeadLetters(p))
 	case isLink:
-		return r.add(targetLabel(p.name, false), r.discardsBehindLink(to), to)
+		return r.add(targetLabel(p.name, false), r.discardsBehindLink(to))
 	case isBuffer, r.isDeadLetterStore && p.name == realm.LettersDurable:
 		queue := cmp.Or(r.queueOfDeadLetter(c, p.name), p.name)
-		return r.add(lostLettersLabel(queue), r.discardsInQueues(c, p, x), queue)
+		return r.add(lostLettersLabel(queue), r.discardsInQueues(c, p, x))
 	}
 	return ""
 }
@@ -137,7 +137,7 @@ func (r *refusals) discardsDeadLetters(p targetDecision) string {
 		return ""
 	}
 	if list := letters.Discarding(); len(list) > 0 {
-		return discardsCause(qualifiedLabel(targetLabel(list[0].Name(), false), letters.Name()))
+		return discardsCause(list[0].Name(), letters.Name())
 	}
 	paths := r.ends.from(letters.Name())
 	if len(paths) < len(pathsFrom(r.view, letters.Name())) {
@@ -174,12 +174,18 @@ func (r *refusals) discardsInQueues(c candidate, p targetDecision, x deadletter.
 	}
 	list := st.Discarding()
 	if at := slices.IndexFunc(list, reaches); at >= 0 {
-		return targetLabel(list[at].Name(), true) + " drops its head at a limit, and may get these dead letters; " +
-			"for the recovery, give it the overflow reject-publish with perdure amqp policy set, or remove its limit"
+		return targetLabel(list[at].Name(), true) + " drops its head at a limit; give it room for these dead letters, and the overflow reject-publish " +
+			"with perdure amqp policy set; keep that until perdure amqp queues shows no waiting letters"
 	}
 	return ""
 }
 
-func discardsCause(label string) string {
-	return label + " discards at a limit, and may get these messages; for the recovery, give it discard: refuse, or remove its limit"
+// discardsCause describes a durable, an outlet or a retention that discards, and what the operator can do.
+func discardsCause(durable, store string) string {
+	remedy := "give it discard: refuse, and room for these messages"
+	if durable == statefile.RetainedName {
+		remedy = "give it only a time that covers all its messages, without discard: oldest"
+	}
+	return fmt.Sprintf("%s discards at a limit; %s; keep that until the messages have arrived there",
+		qualifiedLabel(targetLabel(durable, false), store), remedy)
 }
