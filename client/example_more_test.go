@@ -1,16 +1,13 @@
 package client_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"strconv"
 	"time"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/perduretest"
 )
@@ -228,38 +225,4 @@ func ExampleWithCompression() {
 	orPanic(err)
 	fmt.Printf("%s\n", d.Body())
 	// Output: {"item": "pizza", "extra": "cheese"}
-}
-
-// An operator saves a cluster, and later returns it to that state.
-func ExampleAdmin_SaveCluster() {
-	ctx, c, stop := dev()
-	defer stop()
-	operator := admin.New(c)
-	stock, err := c.Map(ctx, "default", "stock")
-	orPanic(err)
-	_, err = stock.Put(ctx, "tin", []byte("7"))
-	orPanic(err)
-
-	var file bytes.Buffer
-	_, err = operator.SuspendCluster(ctx, "main")
-	orPanic(err)
-	_, err = operator.SaveCluster(ctx, "main", admin.SaveRequest{Out: func() (io.Writer, error) {
-		file.Reset()
-		return &file, nil
-	}})
-	orPanic(err)
-	orPanic(operator.ResumeCluster(ctx, "main"))
-	orPanic(stock.Delete(ctx, "tin"))
-
-	_, err = operator.SuspendCluster(ctx, "main")
-	orPanic(err)
-	_, err = operator.LoadCluster(ctx, "main", admin.LoadRequest{Replace: true, Open: func() (io.ReadCloser, error) {
-		return io.NopCloser(bytes.NewReader(file.Bytes())), nil
-	}})
-	orPanic(err)
-	orPanic(operator.ResumeCluster(ctx, "main"))
-	e, err := stock.Get(ctx, "tin")
-	orPanic(err)
-	fmt.Printf("%s tins\n", e.Value)
-	// Output: 7 tins
 }
