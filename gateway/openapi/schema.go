@@ -71,15 +71,18 @@ func (b *builder) schemaOf(t reflect.Type) httpjson.Schema {
 // exported reports whether a type has a name that other packages can use.
 func exported(t reflect.Type) bool { return t.Name() != "" && unicode.IsUpper(rune(t.Name()[0])) }
 
+// clientPackages gives all types of the Go client one prefix. Generated programs use these names, so a type keeps its name when it moves.
+var clientPackages = strings.NewReplacer("admin.", "client.", "clienterr.", "client.")
+
 // reference adds the schema of a named struct to the document, and refers to it. An exported struct has the
-// name that go doc takes, such as client.Status, unless it is [named].
+// name of its package and type, such as client.Status, unless it is [named].
 func (b *builder) reference(t reflect.Type) httpjson.Schema {
 	name := capitalized(t.Name())
 	if name == "" {
 		return b.structSchema(t)
 	}
 	if exported(t) {
-		name = t.String()
+		name = clientPackages.Replace(t.String())
 	}
 	if n, ok := reflect.New(t).Interface().(named); ok {
 		name = n.SchemaName()
