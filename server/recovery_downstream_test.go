@@ -130,12 +130,11 @@ func TestWayBackKeepsNewerValuesBehindLinks(t *testing.T) {
 				set("work", "tin9")
 				w.hasOnce("end", "gold1 tin9 zinc9")
 				lost := w.plans(ofMain, "")
-				report := must(admin.New(w.c).LostMessages(w.ctx(), ofMain, func(*client.LostMessage) error { return nil }))
-				if notes := strings.Join(report.Notes, "\n"); !strings.Contains(notes, "durable latest of store end keeps each value") {
-					t.Errorf("the notes are %q", notes)
-				}
-				w.addsEach(lost)
+				w.refuses(lost, "keys with other values behind a link to "+name+" 1", "store end has values from other stores")
 				w.hasOnce("end", "gold3 lead1 tin9 zinc9")
+				must(admin.New(w.c).PurgeStore(w.ctx(), "end", 0))
+				w.adds(w.plans(ofMain, ""))
+				w.hasOnce("end", "zinc1")
 				w.lists(ofMain, "")
 			})
 		})

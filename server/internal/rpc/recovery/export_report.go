@@ -6,9 +6,6 @@ import (
 	"slices"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-	"github.com/perdure/perdure/realm"
-	"github.com/perdure/perdure/store"
-	"github.com/perdure/perdure/store/statefile"
 )
 
 // maxLeftOutPerFrame bounds the counts in one frame.
@@ -36,23 +33,6 @@ func (x *export) addDryRun(name string, a *dryRunResponse) {
 	}
 	for _, target := range slices.Sorted(maps.Keys(a.LeftOut[whyMissing])) {
 		x.note("store %s lacks %s, for which the old site had kept messages; add that before you recover them", name, target)
-	}
-}
-
-// noteLastValues names the last-value durables to which links take some messages. The operator can purge keys there only before the recovery.
-func (x *storeExport) noteLastValues(lost []store.LostMessage) {
-	for _, path := range pathsFrom(x.view, x.name) {
-		crosses := func(l store.LostMessage) bool { return slices.Contains(l.Durables, statefile.OutletPrefix+path[1]) }
-		_, st := x.view.StoreNamed(path.end())
-		if st == nil || !slices.ContainsFunc(lost, crosses) {
-			continue
-		}
-		for _, d := range st.Durables {
-			if d.Kind == realm.LastValue {
-				x.note("durable %s of store %s keeps each value that has not come from store %s, also an older one; "+
-					"to get the lost value of such a key, purge the present one before the recovery", d.Name, st.Name, x.name)
-			}
-		}
 	}
 }
 

@@ -133,7 +133,6 @@ func (x *storeExport) flush(ctx context.Context) error {
 	if lost[0].Deleted {
 		return x.send(&perdurepb.SiteLostResponse{Store: x.name, Deletions: x.protos(lost)})
 	}
-	x.noteLastValues(lost)
 	if x.remains.HidesOrigins() {
 		x.note("the old site ran below level 2, and did not record which messages of store %s came by a link; the link may have sent them again", x.name)
 	}

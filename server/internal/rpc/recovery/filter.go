@@ -62,6 +62,7 @@ func noopCommand() []byte { return store.AppendTransact(nil, 0, 0, 1, &statepb.T
 // candidate is a lost message with the targets that still need it.
 type candidate struct {
 	store.LostMessage
+	position         int   // in the request of a recovery
 	born, ttl        int64 // each may be 0
 	deliverAt        int64 // the same
 	successors       map[string]string

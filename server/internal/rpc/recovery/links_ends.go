@@ -14,12 +14,13 @@ import (
 )
 
 // Programs create durables with rules of their own, so the definition does not tell whether a store behind a link discards.
-// A recovery asks the leader of that store, once for each call.
+// In each call, a recovery asks the leader of that store. If the store has last-value durables, it asks again with the keys of its messages.
 
 // pathEndsRequest asks about the stores at the ends of some paths.
 type pathEndsRequest struct {
-	Paths  []linkPath `json:"paths"`
-	Series []uint64   `json:"series"` // at the start of the paths
+	Paths  []linkPath          `json:"paths"`
+	Series []uint64            `json:"series"` // at the start of the paths
+	Keys   map[string][][]byte `json:"keys"`   // by key field: the key of each message
 }
 
 // pathEnd is what the leader of a store says about the messages that reach it on a path.
@@ -30,6 +31,8 @@ type pathEnd struct {
 	Refuses   bool                  `json:"refuses"`    // something makes the link wait at a limit
 	LastValue string                `json:"last_value"` // the label of a last-value durable, or ""
 	Last      map[uint64]message.ID `json:"last"`       // the last number that it has of each series
+	KeyFields []string              `json:"key_fields"` // of its last-value durables
+	Foreign   []int                 `json:"foreign"`    // the positions of the messages whose keys have a value that has not come on the path
 }
 
 // mayHave reports whether the store may have kept a lost message.
@@ -95,7 +98,7 @@ func (r *Recoverer) onPathEnds(ctx context.Context, q pathEndsRequest) (map[int]
 		if !leads[c.ID] {
 			continue
 		}
-		_, err := r.onLeaderService(ctx, v, path.end(), func(svc *service.Core, st store.Store) { ends[i] = endOf(svc, st, path, q.Series) })
+		_, err := r.onLeaderService(ctx, v, path.end(), func(svc *service.Core, st store.Store) { ends[i] = endOf(svc, st, path, q) })
 		if err != nil {
 			return nil, err
 		}
@@ -103,11 +106,11 @@ func (r *Recoverer) onPathEnds(ctx context.Context, q pathEndsRequest) (map[int]
 	return ends, nil
 }
 
-func endOf(svc *service.Core, st store.Store, path linkPath, series []uint64) pathEnd {
+func endOf(svc *service.Core, st store.Store, path linkPath, q pathEndsRequest) pathEnd {
 	before := path[:len(path)-1]
 	room, evictsRetained := svc.RoomOf(st)
 	limited := !room.Fits(math.MaxUint64, math.MaxUint64)
-	e := pathEnd{Answered: true, Refuses: limited || len(st.Refusing()) > 0, Last: st.LastNumbers(series, before)}
+	e := pathEnd{Answered: true, Refuses: limited || len(st.Refusing()) > 0, Last: st.LastNumbers(q.Series, before)}
 	if evictsRetained {
 		e.Discards = statefile.RetainedName
 	}
@@ -119,10 +122,34 @@ func endOf(svc *service.Core, st store.Store, path linkPath, series []uint64) pa
 		}
 	}
 	svc.Durables(st.ID(), func(d store.Durable) bool {
-		if d.Kind().Keyed() {
-			e.LastValue = qualifiedLabel(targetLabel(d.Name(), false), st.Name())
+		if !d.Kind().Keyed() {
+			return true
 		}
-		return e.LastValue == ""
+		e.LastValue = qualifiedLabel(targetLabel(d.Name(), false), st.Name())
+		e.KeyFields = addSorted(e.KeyFields, d.KeyField())
+		for i, key := range q.Keys[d.KeyField()] {
+			if v, ok := d.Value(key); ok && !v.Deleted {
+				series, number := st.OriginOf(v.ID)
+				if !(store.LostMessage{Series: series, Number: number}).CameBy(before) {
+					e.Foreign = append(e.Foreign, i)
+				}
+			}
+		}
+		return true
 	})
 	return e
+}
+
+// keysOf returns the keys that the messages of a batch have in the last-value durables at the ends, by key field.
+func (ends pathEnds) keysOf(b message.Batch) map[string][][]byte {
+	byField := map[string][][]byte{}
+	for _, e := range ends {
+		for _, field := range e.KeyFields {
+			keys := b.Keys(field)
+			for i := len(byField[field]); i < b.Count(); i++ {
+				byField[field] = append(byField[field], slices.Clone(keys.Key(i, nil)))
+			}
+		}
+	}
+	return byField
 }

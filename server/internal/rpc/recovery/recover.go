@@ -71,6 +71,12 @@ func (r *Recoverer) RecoverMessages(ctx context.Context, m *perdurepb.RecoverMes
 		var q pathEndsRequest
 		q, err = call.pathEndsRequest(ctx)
 		call.ends = r.askPathEnds(ctx, call.view, q)
+		if len(m.GetMessages()) > 0 {
+			q.Keys = call.ends.keysOf(call.batch)
+		}
+		if len(q.Keys) > 0 {
+			call.ends = r.askPathEnds(ctx, call.view, q)
+		}
 	}
 	for next := 0; err == nil && next < len(m.GetMessages()); {
 		next, err = call.storeNext(ctx, next)

@@ -90,7 +90,7 @@ func (tx *transaction) candidateAt(st store.Store, i int) (c candidate, needed b
 	l.Keys = st.KeysOf(tx.batch, i, l.Durables)
 	l, needed = st.Due(l)
 	ttl, at, _ := tx.batch.Control(i)
-	c = candidate{LostMessage: l, born: given.GetBorn(), ttl: ttl, deliverAt: at, successors: given.GetSuccessors()}
+	c = candidate{LostMessage: l, position: i, born: given.GetBorn(), ttl: ttl, deliverAt: at, successors: given.GetSuccessors()}
 	c.deadLetterRoutes, c.deadLetteredFrom = map[string][]string{}, deadLetteredFrom(tx.batch, i, l.Durables)
 	for name, queues := range given.GetLetters() {
 		c.deadLetterRoutes[name] = queues.GetDurables()

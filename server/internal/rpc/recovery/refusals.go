@@ -53,10 +53,25 @@ func (r *refusals) refuse(c candidate, targets []targetDecision) {
 		}
 	}
 	for i, p := range targets {
-		if p.why == "" && r.has(linkOrderLabel) {
+		if p.why == "" && (r.has(linkOrderLabel) || r.meetsForeignValue(c, p)) {
 			targets[i].why = whyRefused
 		}
 	}
+}
+
+// meetsForeignValue reports whether a link leads a message to a key whose value came from another store. A last-value durable would keep
+// that value, although the lost one may be newer. So the operator chooses. Later messages pass, because the operator may keep the value.
+func (r *refusals) meetsForeignValue(c candidate, p targetDecision) bool {
+	to, isLink := strings.CutPrefix(p.name, statefile.OutletPrefix)
+	for _, path := range r.ends {
+		behind := isLink && path.Stores[0] == r.st.Name() && path.Stores[1] == to
+		if behind && slices.Contains(path.Foreign, c.position) {
+			r.add("keys with other values behind "+targetLabel(p.name, false), "store "+path.Stores.end()+
+				" has values from other stores, which may be older or newer; purge them to get the lost ones, or give up the link to keep them")
+			return true
+		}
+	}
+	return false
 }
 
 func (r *refusals) has(label string) bool {
