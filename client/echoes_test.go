@@ -389,6 +389,11 @@ func TestDrainSettlesCopies(t *testing.T) {
 		drained := make(chan error, 1)
 		go func() { drained <- s.Drain(context.Background()) }()
 		settle()
+		w.durable.change(func() { // the copy has left before the leader heard of the drain
+			for sub := range w.durable.subs {
+				sub.messages = 1
+			}
+		})
 		w.durable.handBack(2)
 		settle()
 		w.durable.release()

@@ -40,7 +40,7 @@ type fakeDurable struct {
 
 type fakeSubscriber struct {
 	process  uint64
-	messages uint64 // credit
+	messages int64  // credit; below 0 after a Steer
 	bytes    int64  // credit; below 0 after a message that always passes
 	most     uint64 // messages unsettled at once, ever
 	held     uint64
@@ -156,7 +156,7 @@ func (d *fakeDurable) next(s *fakeSubscriber) (*perdurepb.SubscribeResponse, <-c
 	delivery := &perdurepb.Delivery{AckTimeoutMs: d.ackTimeoutMs, Awaited: d.awaited, Stamp: 1e18}
 	for _, id := range d.ids {
 		size := uint64(len(d.bodies[id])) + 8
-		if b.Len() >= d.most || s.messages == 0 || s.bytes <= 0 && s.held > 0 {
+		if b.Len() >= d.most || s.messages <= 0 || s.bytes <= 0 && s.held > 0 {
 			break
 		}
 		if d.holder[id] != nil || d.delayed[id] > 0 {
@@ -256,19 +256,22 @@ func (s *fakeServer) Subscribe(stream perdurepb.Messages_SubscribeServer) error 
 	s.w.subOpened = append(s.w.subOpened, s.address)
 	term, lineage, created := s.w.term, s.w.lineage, s.w.created
 	s.w.mu.Unlock()
-	sub := &fakeSubscriber{process: open.Process, messages: open.CreditMessages, bytes: int64(open.CreditBytes)}
+	sub := &fakeSubscriber{process: open.Process, messages: int64(open.CreditMessages), bytes: int64(open.CreditBytes)}
 	opened := &perdurepb.SubscribeOpened{
 		Subscription: 1, DurableId: 1, Durable: "audit", Store: "flights", Term: term, Lineage: lineage,
 		HeartbeatMs: heartbeatMillis, TimeoutMs: timeoutMillis, Created: created,
 	}
 	d.change(func() {
 		if sub.messages == 0 {
-			sub.messages = d.prefetch
+			sub.messages = int64(d.prefetch)
 		}
 		if sub.bytes == 0 {
 			sub.bytes = 16 << 20
 		}
-		opened.CreditMessages, opened.CreditBytes, opened.Kind = sub.messages, uint64(sub.bytes), d.kind
+		opened.CreditMessages, opened.CreditBytes, opened.Kind = uint64(sub.messages), uint64(sub.bytes), d.kind
+		if open.Idle {
+			sub.messages = 0
+		}
 		if d.kind == perdurepb.Kind_KIND_STANDARD {
 			for other := range d.subs {
 				other.over = refuse(perdurepb.Reason_REASON_FORCE_CLOSED, "")
@@ -307,13 +310,18 @@ func (s *fakeServer) takeSettlements(stream perdurepb.Messages_SubscribeServer, 
 			if answer := d.settle(sub, r.Settle); answer != nil {
 				answers = append(answers, answer)
 			}
+		case r.Steer != nil:
+			d.change(func() {
+				sub.messages += r.Steer.Shift
+				sub.first = append(sub.first, &perdurepb.SubscribeResponse{Steered: &perdurepb.Steered{Token: r.Steer.Token}})
+			})
 		case r.Credit != nil:
 			s.w.with(func() {
 				s.w.credits = append(s.w.credits, r.Credit)
 				s.w.frames = append(s.w.frames, "credit")
 			})
 			d.change(func() {
-				sub.messages += r.Credit.Messages
+				sub.messages += int64(r.Credit.Messages)
 				sub.bytes += int64(r.Credit.Bytes)
 				sub.granted += r.Credit.Messages
 			})

@@ -25,7 +25,7 @@ func TestExtensionsAreSentOnce(t *testing.T) {
 	g.extended = append(g.extended, nack{idRange: idRange{3, 3}, delay: 1500 * time.Microsecond})
 	g.ack(1)
 	g.nack(nack{idRange: idRange{2, 2}, release: true})
-	frames, _, _ := g.flush(true)
+	frames := g.flush()
 	if len(frames) != 2 || len(frames[0].Settle.Extensions) != 1 || frames[0].Settle.Extensions[0].ForMs != 2 || frames[0].Settle.Token != 0 {
 		t.Fatalf("%v", frames)
 	}
@@ -34,11 +34,10 @@ func TestExtensionsAreSentOnce(t *testing.T) {
 	}
 	g.extended = append(g.extended, nack{idRange: idRange{3, 3}, delay: time.Second})
 	g.restart()
-	for _, f := range first(g.flush(true)) {
+	for _, f := range g.flush() {
 		if len(f.GetSettle().GetExtensions()) > 0 {
 			t.Errorf("%v on another stream", f)
 		}
 	}
 }
 
-func first[A, B, C any](a A, _ B, _ C) A { return a }

@@ -51,7 +51,7 @@ func (s *Subscription) Flush(ctx context.Context) error {
 // and the error is ErrOutcomeUnknown.
 func (s *Subscription) Abandon(ctx context.Context) error {
 	s.mu.Lock()
-	s.mu.draining = true // so the settlements bring no further messages
+	s.mu.ending.advance(abandoning)
 	s.halt(ErrClosed)
 	keyed := kindOf(s.mu.opened.Kind).keyed()
 	s.mu.Unlock()
@@ -60,7 +60,7 @@ func (s *Subscription) Abandon(ctx context.Context) error {
 	}
 	err := s.Flush(ctx)
 	s.mu.Lock()
-	s.mu.closing, s.mu.abandons = true, true
+	s.mu.ending.advance(crashing)
 	s.nudgeLocked()
 	s.mu.Unlock()
 	select {

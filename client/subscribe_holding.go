@@ -233,7 +233,7 @@ func (s *Subscription) holder() *perdurepb.Holder {
 
 // resume continues on a stream whose server has taken what the subscription named. given are the
 // deliveries that the program gave back without an answer. The caller holds the lock.
-func (s *Subscription) resume(l *subscribeLink, given []nack, acknowledged idRanges) {
+func (s *Subscription) resume(given []nack, acknowledged idRanges) {
 	g := &s.mu.ledger
 	latest := map[message.ID]nack{}
 	for _, n := range given {
@@ -256,15 +256,6 @@ func (s *Subscription) resume(l *subscribeLink, given []nack, acknowledged idRan
 			delete(latest, id)
 		}
 	}
-	if l.idle {
-		s.mu.outBytes = s.mu.windowBytes
-		g.credited(0, s.mu.windowBytes) // a Steer grants the messages
-		return
-	}
-	// The messages that the program still has count towards the prefetch.
-	l.carried = min(l.opened.Kept, uint64(s.mu.handed), s.mu.window)
-	s.mu.out, s.mu.outBytes = s.mu.window, s.mu.windowBytes
-	g.credited(s.mu.window-l.carried, s.mu.windowBytes)
 }
 
 // holdUnder notes the token of the subscriber's group. Deliveries under another one have ended: their

@@ -98,7 +98,7 @@ func (s *Subscription) wakeSleeper() {
 func (s *Subscription) rampToResume() *idle.Ramp {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	works := s.mu.busy || !s.drained() || s.mu.steer.askers > 0 || s.mu.err != nil
+	works := s.mu.busy || !s.drained() || s.mu.credit.Askers() > 0 || s.mu.err != nil
 	hasTurn := kindOf(s.mu.opened.Kind) != KindShared || s.cfg.standby || s.cfg.grouped
 	expires := strings.Contains(s.mu.opened.Rules, `"durable_ttl"`)
 	if works || hasTurn || expires || s.cfg.retry != RetryForever {

@@ -140,9 +140,8 @@ type flight struct {
 	requeues bool // it gives messages back that are due again at once
 }
 
-// ledger keeps the application's settlements until the server has confirmed them,
-// and the credit to grant for them. It does no I/O. The subscription's lock guards
-// it.
+// ledger keeps the application's settlements until the server has confirmed them.
+// It does no I/O. The subscription's lock guards it.
 //
 // Every acknowledgement is in exactly one place: in pending, in one flight or in
 // one sync. A new stream moves all flights back to pending, because acknowledging
@@ -153,10 +152,6 @@ type ledger struct {
 	pending  idRanges
 	nacks    []nack
 	extended []nack // deliveries that the application keeps for longer
-	unsent   int    // settled messages since the last flush
-	messages uint64
-	bytes    uint64 // of credit, for the next flush
-	passed   uint64 // the same for messages that are not stored
 
 	flights     []flight // by token
 	unconfirmed int      // messages in them
@@ -171,11 +166,9 @@ type ledger struct {
 
 func (g *ledger) ack(id message.ID) {
 	g.pending.add(id)
-	g.unsent++
 }
 
 func (g *ledger) nack(n nack) {
-	g.unsent++
 	g.nacks = appendNack(g.nacks, n)
 }
 
@@ -229,12 +222,6 @@ func (g *ledger) idle() bool {
 	return len(g.pending) == 0 && len(g.nacks) == 0 && len(g.syncs) == 0 && len(g.flights) == 0 && len(g.waiting) == 0
 }
 
-// credited adds to the credit of the next flush.
-func (g *ledger) credited(messages, bytes uint64) {
-	g.messages += messages
-	g.bytes += bytes
-}
-
 // unanswered reports whether the server owes the answer to a settlement.
 func (g *ledger) unanswered() bool { return len(g.flights) > 0 || len(g.waiting) > 0 }
 
@@ -242,9 +229,8 @@ func (g *ledger) unanswered() bool { return len(g.flights) > 0 || len(g.waiting)
 // Earlier credit would bring later messages first.
 func (g *ledger) withholds() bool { return g.unconfirmed > maxUnconfirmed || g.requeuing > 0 }
 
-// flush returns the frames to send now, settlements first, and the credit in
-// them. Without grant, credit is kept.
-func (g *ledger) flush(grant bool) (frames []*perdurepb.SubscribeRequest, messages, bytes uint64) {
+// flush returns the frames to send now.
+func (g *ledger) flush() (frames []*perdurepb.SubscribeRequest) {
 	for e := range slices.Chunk(g.extended, rangesPerFrame) {
 		frames = append(frames, extendFrame(e))
 	}
@@ -279,20 +265,10 @@ func (g *ledger) flush(grant bool) (frames []*perdurepb.SubscribeRequest, messag
 		g.waiting[g.token] = a
 	}
 	g.syncs = nil
-	g.unsent = 0
 	if g.hurry {
 		g.hurry, g.hurried = false, g.token
 	}
-	if grant && !g.withholds() && (g.messages > 0 || g.bytes > 0) {
-		messages, bytes = g.messages, g.bytes
-		g.messages, g.bytes = 0, 0
-		frames = append(frames, &perdurepb.SubscribeRequest{Credit: &perdurepb.Credit{Messages: messages, Bytes: bytes}})
-	}
-	if grant && g.passed > 0 {
-		frames = append(frames, &perdurepb.SubscribeRequest{Credit: &perdurepb.Credit{NonpersistentBytes: g.passed}})
-		g.passed = 0
-	}
-	return frames, messages, bytes
+	return frames
 }
 
 func settleFrame(token uint64, acks idRanges, nacks []nack) *perdurepb.SubscribeRequest {
@@ -366,8 +342,7 @@ func (g *ledger) acknowledged() idRanges {
 	return ids.normal()
 }
 
-// restart prepares for a new stream, on which credit starts again from zero. It
-// returns the ids that will be acknowledged first on that stream.
+// restart prepares for a new stream. It returns the ids that will be acknowledged first on that stream.
 func (g *ledger) restart() idRanges {
 	for _, f := range g.flights {
 		g.pending = append(g.pending, f.acks...)
@@ -375,7 +350,6 @@ func (g *ledger) restart() idRanges {
 	g.pending = g.pending.normal()
 	g.recall(func(idRanges) bool { return true })
 	g.flights, g.unconfirmed, g.requeuing, g.nacks, g.extended = nil, 0, 0, nil, nil
-	g.messages, g.bytes, g.passed = 0, 0, 0
 	return g.acknowledged()
 }
 

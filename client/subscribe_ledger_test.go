@@ -56,19 +56,15 @@ func TestLedgerFlush(t *testing.T) {
 	g.nack(nack{idRange: idRange{20, 20}, release: true})
 	g.nack(nack{idRange: idRange{21, 21}, release: true})
 	g.nack(nack{idRange: idRange{22, 22}, delay: time.Second})
-	g.credited(9, 90)
-	frames, messages, bytes := g.flush(true)
-	if len(frames) != 2 || messages != 9 || bytes != 90 {
-		t.Fatalf("%v, %d, %d", frames, messages, bytes)
+	frames := g.flush()
+	if len(frames) != 1 {
+		t.Fatal(frames)
 	}
 	s := frames[0].Settle
 	if !slices.Equal(s.Acks, []uint64{1, 5, 9, 9}) || s.Token != 1 || len(s.Nacks) != 2 || s.Nacks[0].Last != 21 || s.Nacks[1].DelayMs != 1000 {
 		t.Errorf("settle %v", s)
 	}
-	if c := frames[1].Credit; c.Messages != 9 || c.Bytes != 90 {
-		t.Errorf("credit %v", c)
-	}
-	if frames, _, _ := g.flush(true); frames != nil || g.idle() {
+	if frames := g.flush(); frames != nil || g.idle() {
 		t.Errorf("flushed again: %v; idle: %v", frames, g.idle())
 	}
 	g.settled(7, nil) // of somebody else
@@ -84,7 +80,7 @@ func TestLedgerSplitsLargeFrames(t *testing.T) {
 	for i := range n {
 		g.ack(message.ID(2*i + 1))
 	}
-	frames, _, _ := g.flush(true)
+	frames := g.flush()
 	if len(frames) != 2 || len(frames[0].Settle.Acks) != 2*rangesPerFrame || len(frames[1].Settle.Acks) != 20 {
 		t.Errorf("%d frames", len(frames))
 	}
@@ -93,20 +89,19 @@ func TestLedgerSplitsLargeFrames(t *testing.T) {
 func TestLedgerRestart(t *testing.T) {
 	var g ledger
 	g.ack(1)
-	g.flush(true)
+	g.flush()
 	g.ack(2)
 	g.nack(nack{idRange: idRange{3, 3}})
-	g.credited(3, 3)
 	a := g.sync(idRanges{{5, 5}})
-	g.flush(true)
+	g.flush()
 	g.ack(7)
 	b := g.sync(idRanges{{6, 6}})
 	again := g.restart()
 	if !slices.Equal(again, idRanges{{1, 2}, {5, 7}}) {
 		t.Errorf("again: %v", again)
 	}
-	frames, messages, _ := g.flush(true)
-	if len(frames) != 3 || !slices.Equal(frames[0].Settle.Acks, []uint64{1, 2, 7, 7}) || len(frames[0].Settle.Nacks) != 0 || messages != 0 {
+	frames := g.flush()
+	if len(frames) != 3 || !slices.Equal(frames[0].Settle.Acks, []uint64{1, 2, 7, 7}) || len(frames[0].Settle.Nacks) != 0 {
 		t.Errorf("frames %v", frames)
 	}
 	refused := errors.New("refused")
@@ -131,11 +126,11 @@ func TestLedgerAgain(t *testing.T) {
 	g.ack(1)
 	g.ack(2)
 	a, b := g.sync(idRanges{{3, 3}}), g.sync(idRanges{{4, 4}})
-	g.flush(true)
+	g.flush()
 	g.ack(6)
 	c := g.sync(idRanges{{7, 7}})
 	g.again(idRanges{{1, 1}, {3, 3}, {6, 8}})
-	frames, _, _ := g.flush(true)
+	frames := g.flush()
 	var acks [][]uint64
 	for _, f := range frames {
 		acks = append(acks, f.Settle.Acks)
@@ -171,14 +166,14 @@ func TestLedgerAgain(t *testing.T) {
 func TestLedgerRestartJoinsCopies(t *testing.T) {
 	var g ledger
 	g.ack(1)
-	g.flush(true)
+	g.flush()
 	g.again(idRanges{{1, 1}})
-	g.flush(true)
+	g.flush()
 	g.again(idRanges{{1, 1}})
 	if again := g.restart(); !slices.Equal(again, idRanges{{1, 1}}) {
 		t.Errorf("again: %v", again)
 	}
-	frames, _, _ := g.flush(true)
+	frames := g.flush()
 	if len(frames) != 1 || !slices.Equal(frames[0].Settle.Acks, []uint64{1, 1}) || g.unconfirmed != 1 {
 		t.Errorf("frames %v, %d unconfirmed", frames, g.unconfirmed)
 	}
@@ -190,13 +185,13 @@ func TestLedgerBoundsWhatIsUnconfirmed(t *testing.T) {
 	var g ledger
 	for i := range maxUnconfirmed + 1 {
 		g.ack(message.ID(i + 1))
-		g.credited(1, 1)
 	}
-	if _, messages, _ := g.flush(true); messages != 0 {
-		t.Errorf("%d messages of credit", messages)
+	g.flush()
+	if !g.withholds() {
+		t.Error("the credit need not wait")
 	}
 	g.settled(g.token, nil)
-	if _, messages, _ := g.flush(true); messages != maxUnconfirmed+1 {
-		t.Errorf("%d messages of credit after the answer", messages)
+	if g.withholds() {
+		t.Error("the credit must wait after the answer")
 	}
 }

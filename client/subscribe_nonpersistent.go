@@ -89,11 +89,8 @@ func (s *Subscription) passed(d Delivery) Delivery {
 	if d.c.left == 0 {
 		credit += d.c.rest
 	}
-	g := &s.mu.ledger
-	if g.passed == 0 {
-		s.mu.timer.Reset(ackDelay)
-	}
-	g.passed += credit
+	s.mu.passed += credit
+	s.flushLater()
 	d.id = 0
 	return d
 }

@@ -137,29 +137,77 @@ func (p *Pool) review() {
 	}()
 }
 
-// excess returns how many deliveries are beyond the limit.
-func (p *Pool) excess() int { return int(p.holds.Load() - p.upper.Load()) }
+// poolSeat is the part of a subscription in its pool. The subscription's lock guards it. Without a pool, its methods do nothing.
+type poolSeat struct {
+	pool   *Pool  // nil after the end, too
+	stream uint64 // the number of the present stream in the pool; 0 without one
+	told   uint64 // the last version of the pool that this stream has carried
+}
 
-// needs reports whether so much credit of one subscription is worth a frame at once. p may be nil.
-func (p *Pool) needs(credit uint64) bool { return p != nil && 2*credit >= p.part.Load() }
-
-func (p *Pool) join(s *Subscription) error {
+// joinPool applies the option InPool. The caller holds the lock.
+func (s *Subscription) joinPool() error {
+	p := s.cfg.pool
+	if p == nil {
+		return nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if len(p.mu.subs) >= MaxPoolSubscriptions {
 		return clienterr.Refusal(ErrInvalidArgument, nil, "the pool has %d subscriptions, which is its limit; close one, or use another pool", len(p.mu.subs))
 	}
 	p.mu.subs = append(p.mu.subs, s)
+	s.mu.seat.pool = p
 	return nil
 }
 
-func (p *Pool) leave(s *Subscription) {
+// leavePool frees all room that an ended subscription has used. The caller holds the lock.
+func (s *Subscription) leavePool() {
+	p := s.mu.seat.pool
+	if p == nil {
+		return
+	}
+	s.mu.seat.endStream(-s.mu.credit.Holds(), -s.mu.credit.Carried())
+	s.mu.seat.pool = nil
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.mu.subs = slices.DeleteFunc(p.mu.subs, func(o *Subscription) bool { return o == s }); len(p.mu.subs) == 0 {
+	p.mu.subs = slices.DeleteFunc(p.mu.subs, func(o *Subscription) bool { return o == s })
+	if len(p.mu.subs) == 0 {
 		p.mu.cluster = 0
 	}
 	p.mu.split = time.Time{}
+}
+
+// count notes that the subscription holds n more deliveries.
+func (x *poolSeat) count(n int) {
+	if x.pool != nil {
+		x.pool.holds.Add(int64(n))
+	}
+}
+
+// settleCarried ends a delivery of an earlier stream.
+func (x *poolSeat) settleCarried() {
+	x.count(-1)
+	x.pool.update(0, -1)
+}
+
+// endStream ends the stream. The subscription then holds so many more deliveries, and so many more of ended streams.
+func (x *poolSeat) endStream(holds, carried int) {
+	x.count(holds)
+	x.pool.update(x.stream, carried)
+	x.stream = 0
+}
+
+// excess returns how many deliveries are beyond the limit of the pool.
+func (x *poolSeat) excess() int {
+	if x.pool == nil {
+		return 0
+	}
+	return int(x.pool.holds.Load() - x.pool.upper.Load())
+}
+
+// needs reports whether so much credit of one subscription is worth a frame at once.
+func (x *poolSeat) needs(credit int) bool {
+	return x.pool != nil && 2*uint64(credit) >= x.pool.part.Load()
 }
 
 // checkPool refuses a stream at another leader than that of the pool. Neither leader would hand out anything.
@@ -185,8 +233,12 @@ func (s *Subscription) checkPool(l *subscribeLink) error {
 	return e
 }
 
-// open adds a stream, and returns its number. The stream itself tells the leader.
-func (p *Pool) open(l *subscribeLink) uint64 {
+// open adds a stream. The stream itself tells the leader.
+func (x *poolSeat) open(l *subscribeLink) {
+	p := x.pool
+	if p == nil {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.mu.cluster != l.opened.ClusterId {
@@ -195,12 +247,15 @@ func (p *Pool) open(l *subscribeLink) uint64 {
 	p.mu.numbers++
 	p.mu.streams = append(p.mu.streams, poolStream{number: p.mu.numbers, wake: l.wake})
 	p.changed()
-	return p.mu.numbers
+	x.stream, x.told = p.mu.numbers, 0
 }
 
 // update removes the stream with the number ended, unless that is 0, and adds to the deliveries of ended streams. The newest
-// stream tells the leader. If that one ends too, the next newest does.
+// stream tells the leader. If that one ends too, the next newest does. p may be nil.
 func (p *Pool) update(ended uint64, carried int) {
+	if p == nil {
+		return
+	}
 	if ended == 0 && carried == 0 {
 		return
 	}
@@ -214,26 +269,35 @@ func (p *Pool) update(ended uint64, carried int) {
 	p.review()
 }
 
-// news returns the state if a stream must send it, and otherwise nil. told is the last version that the stream has sent.
-func (p *Pool) news(stream, told uint64) *perdurepb.PoolState {
+// news returns the state of the pool if the stream must send it now, and otherwise nil.
+func (x *poolSeat) news() *perdurepb.PoolState {
+	p, told := x.pool, x.told
+	if p == nil {
+		return nil
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if told != 0 && told >= p.mu.limited && max(told, p.mu.known) == p.mu.version {
 		return nil
 	}
-	m := &perdurepb.PoolState{Id: p.id, Stream: stream, Version: p.mu.version, Limit: uint64(p.mu.limit), Carried: uint64(p.mu.carried)}
+	x.told = p.mu.version
+	m := &perdurepb.PoolState{Id: p.id, Stream: x.stream, Version: p.mu.version, Limit: uint64(p.mu.limit), Carried: uint64(p.mu.carried)}
 	for _, s := range p.mu.streams {
 		m.Streams = append(m.Streams, s.number)
 	}
 	return m
 }
 
-// confirmed notes that the leader of a stream has a version.
-func (p *Pool) confirmed(stream, version uint64) {
+// confirmed notes that the leader of the stream has a version, unless that is 0.
+func (x *poolSeat) confirmed(version uint64) {
+	p := x.pool
+	if p == nil || version == 0 {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.mu.known = max(p.mu.known, version)
-	if at := slices.IndexFunc(p.mu.streams, func(s poolStream) bool { return s.number == stream }); at >= 0 && version >= p.mu.limited {
+	if at := slices.IndexFunc(p.mu.streams, func(s poolStream) bool { return s.number == x.stream }); at >= 0 && version >= p.mu.limited {
 		p.mu.streams[at].behind = false
 		p.review()
 	}

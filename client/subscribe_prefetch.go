@@ -21,41 +21,13 @@ const (
 	renewals = 4
 	// briefWait is a time in the queue that is not worth an extension.
 	briefWait = 5 * time.Millisecond
-	// maxCredit is the most messages that a server grants.
-	maxCredit = 1 << 16
 )
-
-// RaisePrefetch raises the prefetch to this many messages, or to 65,536 if that is less. It never
-// lowers it, and does not wait; see SetPrefetch. A program that keeps its messages unsettled can so ask for more as it goes on.
-func (s *Subscription) RaisePrefetch(messages int) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.mu.raised = max(s.mu.raised, uint64(min(max(messages, 0), maxCredit)))
-	if x := &s.mu.steer; x.set {
-		x.prefetch = max(x.prefetch, uint64(min(max(messages, 0), maxCredit)))
-	}
-	s.widen()
-}
-
-// widen grants the credit that the present link lacks for the raised prefetch. The caller holds the lock.
-func (s *Subscription) widen() {
-	if s.mu.steer.on {
-		s.nudgeLocked()
-	} else if l := s.mu.link; l != nil && s.mu.window < s.mu.raised {
-		more := s.mu.raised - s.mu.window
-		s.mu.window += more
-		s.mu.out += more
-		s.mu.ledger.credited(more, 0)
-		l.wake.Wake()
-	}
-}
 
 // prefetch is what a stream knows of its waiting messages. The subscription's lock guards it.
 type prefetch struct {
-	timer   *time.Timer   // makes the sender call renew
-	every   time.Duration // of the timer; 0 while it is stopped
-	took    time.Time     // when the program last got a message with a timeout
-	stalled bool          // messages were released, and the program has not asked for one since
+	timer *time.Timer   // makes the sender call renew
+	every time.Duration // of the timer; 0 while it is stopped
+	took  time.Time     // when the program last got a message with a timeout
 }
 
 func newPrefetch() prefetch {
@@ -91,17 +63,15 @@ func (s *Subscription) begin(d Delivery) {
 	if p.took = time.Now(); p.took.Sub(d.c.arrived) < briefWait {
 		return
 	}
-	if g := &s.mu.ledger; len(g.extended) == 0 && g.unsent == 0 { // else a flush is due already
-		s.mu.timer.Reset(ackDelay)
-	}
+	s.flushLater()
 	s.mu.ledger.extend(d.id, d.c.timeout)
 }
 
 // resumeCredit grants credit again, because the program asks for messages. The caller holds the lock.
 func (s *Subscription) resumeCredit() {
-	if l := s.mu.link; l != nil && l.prefetch.stalled {
-		l.prefetch.stalled = false
-		l.wake.Wake()
+	if s.mu.credit.Stalled() {
+		s.mu.credit.Resume()
+		s.nudgeLocked()
 	}
 }
 
@@ -115,14 +85,14 @@ func (s *Subscription) renew(l *subscribeLink) {
 		if c.link != l || c.timeout == 0 || c.next == c.count {
 			continue
 		}
-		idle := s.mu.waiting == 0 && (p.stalled || min(time.Since(p.took), time.Since(c.arrived)) >= c.timeout)
+		idle := s.mu.waiting == 0 && (s.mu.credit.Stalled() || min(time.Since(p.took), time.Since(c.arrived)) >= c.timeout)
 		c.unsettled(c.next, c.count, func(pos int, id message.ID) {
 			if !idle {
 				s.mu.ledger.extend(id, c.timeout)
 				p.watch(c)
 				return
 			}
-			p.stalled = true
+			s.mu.credit.Stall()
 			s.drop(c, pos)
 			s.mu.ledger.nack(nack{idRange: idRange{id, id}, release: true})
 		})
@@ -136,7 +106,7 @@ func (s *Subscription) begun() *perdurepb.Begun {
 	defer s.mu.Unlock()
 	var ids idRanges
 	s.mu.holding.begun(func(_ *chunk, _ int, id message.ID) { ids.add(id) })
-	if ids = ids.normal(); len(ids) > rangesPerFrame || s.mu.abandons {
+	if ids = ids.normal(); len(ids) > rangesPerFrame || s.mu.ending == crashing {
 		return nil
 	}
 	b := new(perdurepb.Begun)

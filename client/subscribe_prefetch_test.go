@@ -71,26 +71,33 @@ func TestVeryLongTimeoutIsNotExtended(t *testing.T) {
 	})
 }
 
-// A raised prefetch counts on the present stream and on the next one.
-func TestRaisePrefetch(t *testing.T) {
+// The prefetch counts on the next stream too, and so do the messages that the program still has.
+func TestPrefetchOutlivesItsStream(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		c := w.connect()
 		defer closeAll(t, c)
 		w.durable.add(numbered(10)...)
 		s := subscribe(t, c, client.Prefetch(1))
-		wantOnly := func(n int) {
+		wantOnly := func(n int) (got []client.Delivery) {
 			t.Helper()
 			for range n {
-				receive(t, s)
+				got = append(got, receive(t, s))
 			}
 			wantNothing(t, s)
+			return got
 		}
-		wantOnly(1)
-		s.RaisePrefetch(4)
-		s.RaisePrefetch(2)
-		s.RaisePrefetch(-1)
-		wantOnly(3)
+		held := wantOnly(1)
+		if err := s.SetPrefetch(t.Context(), 4); err != nil {
+			t.Fatal(err)
+		}
+		held = append(held, wantOnly(3)...)
 		w.breakStream(t)
-		wantOnly(4) // the same messages again
+		wantOnly(0)
+		for _, d := range held {
+			if err := d.Ack(); err != nil {
+				t.Fatal(err)
+			}
+		}
+		wantOnly(4)
 	})
 }

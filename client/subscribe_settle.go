@@ -115,7 +115,7 @@ func (s *Subscription) takeOne(d Delivery, acked bool) (first, copies bool) {
 	}
 	s.mu.handed--
 	if s.mu.handed == 0 {
-		s.wakeQuiescing()
+		s.mu.settled.wake()
 	}
 	if d.c.link == s.mu.link {
 		if s.giveBack(d.c, d.pos); acked && d.c.link.crossed.has(d.id) {
@@ -127,7 +127,9 @@ func (s *Subscription) takeOne(d Delivery, acked bool) (first, copies bool) {
 	if d.c.left == 0 {
 		s.mu.holding.remove(d.c)
 	}
-	s.settleCarried()
+	s.mu.credit.SettledCarried()
+	s.mu.seat.settleCarried()
+	s.nudgeLocked()
 	if !acked || s.replaced(d) {
 		return true, false
 	}
@@ -153,8 +155,8 @@ func (s *Subscription) giveBack(c *chunk, pos int) {
 		bytes += c.rest
 		s.mu.holding.remove(c)
 	}
-	s.mu.ledger.credited(1, bytes)
-	s.mu.steer.count(-1)
+	s.mu.credit.Settled(bytes)
+	s.mu.seat.count(-1)
 }
 
 // dropEchoes marks the messages of c that the application has already acknowledged,
@@ -178,13 +180,17 @@ func (s *Subscription) starves() bool { return s.mu.awaited && s.mu.handed == 0 
 // flushSoon sends settlements at once if they give back half of the credit, or if the program starves.
 // Otherwise it sends them within ackDelay.
 func (s *Subscription) flushSoon() {
-	g := &s.mu.ledger
-	if 2*g.messages >= s.mu.window || 2*g.bytes >= s.mu.windowBytes || s.mu.draining || s.starves() || s.mu.steer.pool.needs(g.messages) {
+	if s.mu.credit.Urgent() || s.starves() || s.mu.seat.needs(s.mu.credit.Returning().Messages) {
 		s.nudgeLocked()
 		return
 	}
-	if x := &s.mu.steer; g.unsent == 1 || x.on && !x.timed { // a transaction leaves only credit to send
-		x.timed = true
+	s.flushLater()
+}
+
+// flushLater makes sure of a flush within ackDelay.
+func (s *Subscription) flushLater() {
+	if !s.mu.timed {
+		s.mu.timed = true
 		s.mu.timer.Reset(ackDelay)
 	}
 }
@@ -198,12 +204,5 @@ func (s *Subscription) nudge() {
 func (s *Subscription) nudgeLocked() {
 	if s.mu.link != nil {
 		s.mu.link.wake.Wake()
-	}
-}
-
-func (s *Subscription) wakeQuiescing() {
-	if s.mu.settled != nil {
-		close(s.mu.settled)
-		s.mu.settled = nil
 	}
 }

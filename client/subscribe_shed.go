@@ -27,12 +27,8 @@ func (d Delivery) Shed() {
 	if c.forgo(); c.marked(d.pos) || c.link != s.mu.link {
 		return // a settlement or a new stream has returned the credit
 	}
-	g := &s.mu.ledger
-	if g.credited(0, c.each); 2*g.bytes >= s.mu.windowBytes {
-		s.nudgeLocked()
-	} else if g.bytes == c.each {
-		s.mu.timer.Reset(ackDelay) // the next message may need more than half of the credit
-	}
+	s.mu.credit.Shed(c.each)
+	s.flushSoon()
 }
 
 func (c *chunk) wasShed(pos int) bool { return c.shed != nil && c.shed[pos/64]&(1<<(pos%64)) != 0 }

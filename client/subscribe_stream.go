@@ -36,11 +36,10 @@ type subscribeLink struct {
 	idler   lean.Idler
 	owed    time.Time // since when the server owes the answer to a settlement; zero if it does not
 
-	idle    bool        // the stream began without credit in messages
-	carried uint64      // messages of credit that deliveries of earlier streams use
-	moving  atomic.Bool // the stream is being closed, and a direct one takes its place
-	left    bool        // the server has ended the stream after the client's close
-	lost    error       // why the server delivers no more; the subscription's lock guards it
+	idle   bool        // the stream began without credit in messages
+	moving atomic.Bool // the stream is being closed, and a direct one takes its place
+	left   bool        // the server has ended the stream after the client's close
+	lost   error       // why the server delivers no more; the subscription's lock guards it
 
 	// crossed are the messages of earlier streams that the program has given back on this one. A copy
 	// may have been on its way, and then the server sends a second one. Only its set of ids is used.
@@ -68,7 +67,7 @@ func (s *Subscription) run(stream *route.Resumable[*subscribeLink], unfollow fun
 	defer close(s.done)
 	defer unfollow()
 	s.mu.Lock()
-	answered := stream.Current.left && !s.mu.abandons
+	answered := stream.Current.left && s.mu.ending != crashing
 	s.mu.Unlock()
 	s.c.noteClosed(s.id, answered)
 	s.streamEnded(err)
@@ -113,7 +112,7 @@ func (s *Subscription) open() *perdurepb.SubscribeOpen {
 		Kind: s.cfg.kind.proto(), Matcher: s.cfg.matcher, Process: s.c.process, Name: s.c.cfg.Name, Turn: s.turn(),
 		CreditMessages: uint64(s.cfg.prefetch), CreditBytes: uint64(s.cfg.prefetchBytes), MustExist: s.cfg.mustExist, NoLocal: s.cfg.noLocal, NonpersistentBytes: nonPersistentRoom, From: s.cfg.from,
 	}
-	open.Idle = s.steered()
+	open.Idle = s.beginsIdle()
 	if last := s.opened(); last != nil {
 		open.ResumesDurable, open.ResumesLineage = last.DurableId, last.Lineage
 	}
@@ -198,19 +197,16 @@ func (s *Subscription) attach(l *subscribeLink) {
 	l.token.Store(l.opened.Token)
 	s.holdUnder(l.opened.Token)
 	s.mu.term, s.mu.termSeen, s.mu.durable = l.opened.Term, time.Now(), l.opened.DurableId
-	s.mu.window, s.mu.windowBytes = max(l.opened.CreditMessages, 1), max(l.opened.CreditBytes, 1)
-	s.mu.out, s.mu.outBytes = 0, 0
+	s.mu.passed = 0
 	given := s.mu.ledger.givenBack()
 	again := s.mu.ledger.restart()
 	if l.opened.Resumed {
-		s.mu.window = max(s.mu.window, s.mu.raised)
-		s.resume(l, given, again)
+		s.resume(given, again)
 	}
-	s.attachSteering(l)
-	s.widen()
+	s.openCredit(l)
 	s.mu.echoes = echoes{ranges: again, open: len(again) > 0}
 	if s.mu.ledger.idle() || s.mu.flushers > 0 {
-		s.wakeQuiescing() // no answer will come that would wake them
+		s.mu.settled.wake() // no answer will come that would wake them
 	}
 	l.wake.Wake()
 	s.c.observer.look()
@@ -240,11 +236,11 @@ func (s *Subscription) detach(err error) bool {
 	if s.dropPrefetched(); errors.Is(err, ErrDisconnected) {
 		s.mu.holding.clear() // an operator has taken the messages from the program
 	}
-	s.mu.left = s.mu.closing && s.mu.link != nil && s.mu.link.left
+	s.mu.left = s.mu.ending.closes() && s.mu.link != nil && s.mu.link.left
 	s.mu.link, s.mu.queue = nil, nil
-	s.detachSteering()
+	s.endCredit()
 	s.c.observer.look()
-	return s.mu.closing && !s.needsFlushStream()
+	return s.mu.ending.closes() && !s.needsFlushStream()
 }
 
 // needsFlushStream reports whether Close must open another stream, to send unconfirmed
@@ -253,7 +249,7 @@ func (s *Subscription) detach(err error) bool {
 // redelivered. The caller holds the lock.
 func (s *Subscription) needsFlushStream() bool {
 	needed := !s.mu.ledger.idle()
-	if s.mu.abandons {
+	if s.mu.ending == crashing {
 		needed = !s.mu.left
 	}
 	return needed && s.mu.opened.Kind != perdurepb.Kind_KIND_STANDARD
@@ -308,9 +304,9 @@ func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 		case <-l.Ctx.Done():
 			return false
 		}
-		frames, closing := s.flush(l, silent)
+		frames, closes := s.flush(l, silent)
 		switch due := silent && !sent; {
-		case closing:
+		case closes:
 			share.SetQuiet(false)
 			frames = append(frames, &perdurepb.SubscribeRequest{Close: true, Begun: s.begun()})
 		case len(frames) > 0:
@@ -330,7 +326,7 @@ func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 			}
 		}
 		cork.Flush()
-		if closing {
+		if closes {
 			_ = l.stream.CloseSend() // receive finds out why it failed
 			return false
 		}
@@ -342,7 +338,7 @@ func (s *Subscription) sendLoop(l *subscribeLink) (sleeps bool) {
 
 // flush returns what is to be sent now. tick says that it is also time to see whether the
 // server answers.
-func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.SubscribeRequest, closing bool) {
+func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.SubscribeRequest, closes bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.mu.link != l {
@@ -356,23 +352,19 @@ func (s *Subscription) flush(l *subscribeLink, tick bool) (frames []*perdurepb.S
 	if tick && !s.cfg.standby && s.drained() && !slices.ContainsFunc(s.mu.queue, (*chunk).holds) && l.MayMove(false) {
 		l.moving.Store(true)
 	}
-	frames, messages, bytes := s.mu.ledger.flush(!s.mu.closing && (s.mu.steer.on || !s.mu.draining && !l.prefetch.stalled))
-	if s.mu.steer.on && !s.mu.closing {
-		frames = s.steer(l, frames)
+	s.mu.timed = false
+	frames = s.mu.ledger.flush()
+	if !s.mu.ending.closes() {
+		frames = s.appendCredit(frames)
 	}
-	if messages > 0 {
-		s.mu.tempo.announce(frames)
-	}
-	s.mu.out -= min(messages, s.mu.out)
-	s.mu.outBytes -= min(bytes, s.mu.outBytes)
 	s.mu.echoes.flushed(s.mu.ledger.token)
 	if l.owed.IsZero() && s.mu.ledger.unanswered() {
 		l.owed = time.Now()
 	}
 	if tick && isLost(s.mu.err) && s.drained() {
-		s.mu.closing = true
+		s.mu.ending.advance(closing)
 	}
-	return frames, s.mu.closing || l.moving.Load()
+	return frames, s.mu.ending.closes() || l.moving.Load()
 }
 
 // receive reads frames until the stream ends, and returns why it did. It returns idle.ErrResting after a shared heartbeat.
@@ -470,7 +462,7 @@ func (s *Subscription) confirmed(l *subscribeLink, f *perdurepb.Settled) error {
 		s.nudgeLocked()
 	}
 	if s.mu.ledger.idle() || s.mu.flushers > 0 {
-		s.wakeQuiescing()
+		s.mu.settled.wake()
 	}
 	return nil
 }
@@ -484,9 +476,8 @@ func (s *Subscription) deliver(l *subscribeLink, frame *perdurepb.SubscribeRespo
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	c.memory = memory
-	s.mu.out += uint64(c.left)
-	s.mu.steer.count(c.left)
-	s.mu.outBytes += frame.Delivery.Bytes
+	s.mu.credit.Received(c.left, frame.Delivery.Bytes)
+	s.mu.seat.count(c.left)
 	s.mu.awaited, s.mu.busy = frame.Delivery.Awaited, true
 	if !s.mu.echoes.empty() {
 		if copies := s.dropEchoes(c); len(copies) > 0 {

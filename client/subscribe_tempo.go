@@ -1,10 +1,6 @@
 package client
 
-import (
-	"time"
-
-	perdurepb "github.com/perdure/perdure/api/perdure/v1"
-)
+import "time"
 
 // mostBurst bounds the messages that wait behind a handler which turns slow without warning.
 const mostBurst = 64
@@ -46,13 +42,7 @@ func (t *tempo) spell() time.Duration {
 	return time.Since(t.began) / time.Duration(t.taken)
 }
 
-// announce tells the server with the credit in frames how many messages the program handles in a
-// millisecond.
-func (t *tempo) announce(frames []*perdurepb.SubscribeRequest) {
-	burst := max(1, time.Millisecond/max(t.each, t.spell(), time.Millisecond/mostBurst))
-	for _, f := range frames {
-		if f.Credit != nil {
-			f.Credit.Burst = uint32(burst)
-		}
-	}
+// burst returns how many messages the program handles in a millisecond.
+func (t *tempo) burst() uint32 {
+	return uint32(max(1, time.Millisecond/max(t.each, t.spell(), time.Millisecond/mostBurst)))
 }

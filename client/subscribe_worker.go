@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/perdure/perdure/client/internal/clienterr"
+	"github.com/perdure/perdure/internal/flow"
 )
 
 // A handler can lose its message in many ways, and the server does not tell of an ack_timeout. So one rule covers all ways:
@@ -15,7 +16,7 @@ import (
 //
 // For example, a handler hangs at a dead service. Its ack_timeout passes, and the next look logs that and may cancel the handler.
 
-const checkEvery = paceHorizon
+const checkEvery = flow.PaceHorizon
 
 // Reading the clock twice costs a twentieth of a message with an empty handler. So after a call that took less than quickCall, a worker
 // does not measure the next untimedCalls, unless its timer comes first.
@@ -135,7 +136,7 @@ func (w *worker) call(d Delivery) error {
 func (w *worker) measure(took time.Duration) {
 	w.spent += took
 	w.handled++
-	if w.handled >= w.due || w.spent >= paceHorizon {
+	if w.handled >= w.due || w.spent >= flow.PaceHorizon {
 		w.due = w.paced.notePace(w.spent / time.Duration(w.handled))
 		w.spent, w.handled = 0, 0
 	}

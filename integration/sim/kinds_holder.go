@@ -7,6 +7,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/internal/flow"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
@@ -149,9 +150,13 @@ func (h *holder) opened(s *shift) {
 			h.settle(g, *g.settled)
 		}
 	}
-	s.toServer(func() {
-		s.node.call(func(cluster.Now) { s.refund(s.w.window()) })
-	})
+	s.client.Open(s.w.creditTerms(true))
+	s.flush(nil)
+}
+
+// creditTerms returns what the stream of a worker begins with. A worker counts only the messages of its present stream.
+func (w *world) creditTerms(resumed bool) flow.Terms {
+	return flow.Terms{Prefetch: int(w.window().Messages), Bytes: w.window().Bytes, Idle: resumed, Resumed: resumed}
 }
 
 // window returns the credit of a worker.
@@ -162,6 +167,7 @@ func (w *world) window() dispatch.Credit {
 // receive queues a delivery at the client, unless the program still has that message.
 func (h *holder) receive(s *shift, id message.ID, failed uint32) {
 	w := s.w
+	s.client.Received(1, 0)
 	if s.forfeited {
 		h.dispute(id)
 	}

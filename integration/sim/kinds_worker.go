@@ -30,6 +30,7 @@ type worker struct {
 // shift is one stream of a worker.
 type shift struct {
 	*conn
+	k       *kinds
 	sub     *service.Subscription
 	epoch   uint16
 	term    uint64
@@ -78,7 +79,8 @@ func (x *worker) connect() {
 		return
 	}
 	w.subscriptions++
-	s := &shift{conn: c, epoch: w.epoch}
+	s := &shift{conn: c, k: x.k, epoch: w.epoch}
+	s.client.Open(w.creditTerms(false))
 	s.sub = &service.Subscription{
 		ID: w.subscriptions, Durable: x.durable, Process: x.process, KeepOrder: w.keepsOrder(),
 		Deliver: func(d service.Delivery) { x.deliver(s, &d) },
@@ -204,7 +206,10 @@ func (x *worker) deliver(s *shift, d *service.Delivery) {
 		}
 		x.k.dispatched(s, id)
 		if s.holder == nil {
-			s.toClient(func() { w.after(w.draw(w.setup.think), func() { x.handle(job{on: s, id: id}) }) })
+			s.toClient(func() {
+				s.client.Received(1, 0)
+				w.after(w.draw(w.setup.think), func() { x.handle(job{on: s, id: id}) })
+			})
 			return
 		}
 		var failed uint32
@@ -316,7 +321,8 @@ func (x *worker) handle(j job) {
 }
 
 func (s *shift) grant() {
-	s.toServer(func() { s.node.call(func(cluster.Now) { s.refund(dispatch.Credit{Messages: 1}) }) })
+	s.client.Settled(0)
+	s.flush(nil)
 }
 
 // settle settles one job.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/internal/flow"
 	"github.com/perdure/perdure/server/service"
 )
 
@@ -13,7 +14,8 @@ import (
 
 // allowance is the credit of a stream.
 type allowance struct {
-	shifted int64 // at the client: its limit, less the one that it began with
+	client  flow.Credit
+	changed bool // the client has chosen another limit
 
 	// At the leader.
 	credit    int64
@@ -43,15 +45,17 @@ func (k *kinds) steer() {
 	for _, x := range c.workers {
 		switch s := x.stream; {
 		case s == nil || s.clientDone:
-		case w.healed && s.shifted != 0, w.fault(0.01):
-			to := int64(0)
-			if !w.healed {
-				to = w.draw(12) - int64(w.window().Messages)
-			}
-			k.tellLeader(s, service.Steer{Shift: to - s.shifted})
-			s.shifted = to
+		case w.healed && s.changed:
+			s.changed = false
+			s.client.Choose(int(w.window().Messages))
+			s.flush(nil)
 		case w.fault(0.01):
-			k.tellLeader(s, service.Steer{Now: true})
+			s.changed = true
+			s.client.Choose(int(w.draw(12)))
+			s.flush(nil)
+		case w.fault(0.01):
+			s.client.Ask()
+			s.flush(nil)
 		}
 	}
 	next := dispatch.PoolState{Version: c.state.Version + 1, Limit: c.state.Limit}
@@ -69,29 +73,39 @@ func (k *kinds) steer() {
 	if slices.Sort(next.Streams); next.Limit != c.state.Limit || !slices.Equal(next.Streams, c.state.Streams) {
 		c.state = next
 		for _, s := range open {
-			k.tellLeader(s, service.Steer{Pool: &next, Stream: s.sub.ID})
+			s.client.Demand()
+			s.flush(&next)
 		}
 	}
 }
 
-// tellLeader sends a Steer.
-func (k *kinds) tellLeader(s *shift, m service.Steer) {
-	n := s.node
-	m.Done = func(bool) {}
+// flush sends the frames that the leader lacks, with the state of the pool unless that is nil.
+func (s *shift) flush(pool *dispatch.PoolState) {
+	steer, grant := s.client.Flush(false)
 	s.toServer(func() {
-		n.call(func(now cluster.Now) {
-			if n.leads != s.term || s.serverDone {
-				return
+		s.node.call(func(now cluster.Now) {
+			if steer.Token != 0 && s.node.leads == s.term && !s.serverDone {
+				s.steer(steer, pool, now)
 			}
-			if s.credit += m.Shift; m.Now {
-				s.questions++
-			}
-			if m.Pool != nil {
-				k.share(s, *m.Pool)
-			}
-			n.svc.Steer(s.sub, m, now)
+			s.credit += int64(grant.Messages)
+			s.pooled = max(0, s.pooled-int64(grant.Messages))
+			s.node.svc.Grant(s.sub.ID, dispatch.Credit{Messages: uint64(grant.Messages), Bytes: grant.Bytes})
 		})
 	})
+}
+
+// steer passes a Steer to the service. It runs in a turn of the group.
+func (s *shift) steer(m flow.Steer, pool *dispatch.PoolState, now cluster.Now) {
+	s.credit += int64(m.Shift)
+	done := func(bool) {}
+	if m.Now {
+		s.questions++
+		done = func(none bool) { s.toClient(func() { s.client.Answered(m.Token, none) }) }
+	}
+	if pool != nil {
+		s.k.share(s, *pool)
+	}
+	s.node.svc.Steer(s.sub, service.Steer{Shift: int64(m.Shift), Now: m.Now, Pool: pool, Stream: s.sub.ID, Done: done}, now)
 }
 
 // share notes that a leader gets a state of the pool. It forgets the pool when the last stream has ended.
@@ -112,12 +126,6 @@ func (k *kinds) share(s *shift, state dispatch.PoolState) {
 	if state.Version > s.pool.Version {
 		s.pool.PoolState = state
 	}
-}
-
-// refund gives the leader credit. It runs in a turn of the group.
-func (s *shift) refund(c dispatch.Credit) {
-	s.credit, s.pooled = s.credit+int64(c.Messages), max(0, s.pooled-int64(c.Messages))
-	s.node.svc.Grant(s.sub.ID, c)
 }
 
 // spend checks that a leader may hand one more message to a stream.

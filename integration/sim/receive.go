@@ -6,7 +6,6 @@ import (
 	"github.com/cespare/xxhash/v2"
 
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/integration/model"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
@@ -48,11 +47,7 @@ func (l *link) deliver(d service.Delivery) {
 			}
 		}
 	})
-	if n := d.Messages(); n > l.credit.Messages {
-		w.judge.Failf("subscription %d of durable %d has credit for %d messages and gets %d", l.sub.ID, l.sub.Durable, l.credit.Messages, n)
-	} else {
-		l.credit.Messages -= n
-	}
+	l.spend(int(d.Messages()))
 	l.out = append(l.out, d)
 	if !l.busy {
 		l.busy = true
@@ -92,6 +87,7 @@ func (l *link) pump() {
 		l.send(&d, data)
 	}
 	l.busy, l.out = false, nil
+	l.sendAnswers()
 }
 
 // relocate looks for the messages of the first waiting delivery, whose entry the log has freed.
@@ -99,12 +95,14 @@ func (l *link) relocate(cluster.Now) {
 	was := l.out[0]
 	if d, ok := l.node.svc.Relocate(l.sub.ID, was); !ok {
 		l.w.seen.hit(SettledMeanwhile)
-		l.credit.Messages, l.out = l.credit.Messages+was.Messages(), l.out[1:]
+		l.takeBack(was.Messages())
+		l.out = l.out[1:]
 	} else if d.Batch.Index == was.Batch.Index {
 		l.w.judge.Failf("dead entry: %v of durable %d is pending on replica %d, entry %d was collected", d.Ranges, l.sub.Durable, l.node.id, d.Batch.Index)
 	} else {
 		l.w.seen.hit(DeliveryMoved)
-		l.credit.Messages, l.out[0] = l.credit.Messages+was.Messages()-d.Messages(), d
+		l.takeBack(was.Messages() - d.Messages())
+		l.out[0] = d
 	}
 	l.node.after(0, l.pump)
 }
@@ -168,6 +166,8 @@ func (s *subscriber) received(l *link, d *service.Delivery, b *model.Batch) {
 	}
 	count := d.Messages()
 	each := d.Bytes / count
+	s.hold(int(count), d.Bytes)
+	s.credit.Shed(d.Bytes % count)
 	var now, later []uint64
 	eachID(d, func(id message.ID) {
 		c := b.Messages[id-d.Batch.First]
@@ -177,7 +177,7 @@ func (s *subscriber) received(l *link, d *service.Delivery, b *model.Batch) {
 			// have held it when that acknowledgement arrived. So the copy needs its own
 			// acknowledgement.
 			s.pending = append(s.pending, uint64(id))
-			l.giveBack(each)
+			s.giveBack(l, each)
 		} else if w.chance(0.1) {
 			later = append(later, uint64(id))
 		} else {
@@ -191,31 +191,19 @@ func (s *subscriber) received(l *link, d *service.Delivery, b *model.Batch) {
 	s.flushSoon()
 }
 
-func (l *link) giveBack(bytes uint64) { l.giveMore(dispatch.Credit{Messages: 1, Bytes: bytes}) }
-
-func (l *link) giveMore(c dispatch.Credit) {
-	l.back.Messages += c.Messages
-	l.back.Bytes += c.Bytes
-	l.credit.Messages += c.Messages // counts as granted, since nothing else is sent before it
-}
-
 // handle is the application: it acknowledges messages, gives them back, or forgets
 // them.
 func (s *subscriber) handle(l *link, ids []uint64, each uint64) {
 	w := s.w
-	if l.s.process != s.process || s.over {
+	if l.process != s.process {
 		return
 	}
-	process := s.process
 	sync := false
 	for _, id := range ids {
 		switch {
+		case s.over:
 		case w.fault(w.setup.forget):
-			w.after(w.draw(3*second), func() {
-				if s.process == process {
-					s.handle(l, []uint64{id}, each)
-				}
-			})
+			w.after(w.draw(3*second), func() { s.handle(l, []uint64{id}, each) })
 			continue
 		case w.fault(w.setup.nack):
 			s.nack(l, id, 0)
@@ -225,10 +213,9 @@ func (s *subscriber) handle(l *link, ids []uint64, each uint64) {
 			s.ack(l, id)
 			sync = sync || w.chance(w.setup.sync)
 		}
-		if l == s.last {
-			l.giveBack(each)
-		}
+		s.giveBack(l, each)
 	}
+	s.changeLimit()
 	if sync && s.open {
 		s.flush(s.last)
 		return

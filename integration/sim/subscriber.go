@@ -6,13 +6,14 @@ import (
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/durable/dispatch"
+	"github.com/perdure/perdure/internal/flow"
 	"github.com/perdure/perdure/message"
 	"github.com/perdure/perdure/server/service"
 	"github.com/perdure/perdure/store"
 )
 
 // subscriber is a client with a subscription to one durable, with the protocol of
-// package client. It has credit. It keeps settlements until they are confirmed, and
+// package client. Package flow decides its credit. It keeps settlements until they are confirmed, and
 // sends them again on the next stream.
 type subscriber struct {
 	w        *world
@@ -40,6 +41,7 @@ type subscriber struct {
 	echoes   map[uint64]struct{} // acknowledged on an earlier stream
 	echoedBy uint64              // the token whose answer confirms them
 	flushing bool
+	limited
 }
 
 // link is one stream of a subscriber, with the state of both ends.
@@ -54,10 +56,9 @@ type link struct {
 	busy    bool
 	slow    int64 // additional delay of everything that the server sends
 
-	first  dispatch.Credit // requested with the subscription
-	credit dispatch.Credit // credit that the server may still use, as far as the client knows
-	back   dispatch.Credit // credit to be granted
-	nacks  []service.Nack
+	process uint64 // of the client
+	metered
+	nacks []service.Nack
 }
 
 func (s *subscriber) connect() {
@@ -74,9 +75,8 @@ func (s *subscriber) connect() {
 		s.again(0)
 		return
 	}
-	l := &link{conn: c, s: s, lineage: s.lineage}
-	l.first = dispatch.Credit{Messages: w.setup.credit, Bytes: w.setup.creditBytes}
-	l.credit = l.first
+	l := &link{conn: c, s: s, lineage: s.lineage, process: s.process}
+	l.terms = flow.Terms{Prefetch: int(w.setup.credit), Bytes: w.setup.creditBytes, Idle: s.credit.BeginsIdle()}
 	if w.fault(w.setup.slowClient) {
 		l.slow = w.draw(300 * ms)
 	}
@@ -159,7 +159,10 @@ func (s *subscriber) attach(l *link, attach uint64) {
 		return
 	}
 	l.sub.Attach = attach
-	switch err := n.svc.Attach(l.sub, l.first); {
+	if !l.terms.Idle {
+		l.credit = l.terms.Prefetch
+	}
+	switch err := n.svc.Attach(l.sub, dispatch.Credit{Messages: uint64(l.credit), Bytes: l.terms.Bytes}); {
 	case err == service.ErrForceClosed:
 		l.end(errForced)
 		return
@@ -215,6 +218,7 @@ func (s *subscriber) opened(l *link) {
 		return
 	}
 	s.open, s.term, s.termAt = true, l.term, w.now
+	s.openCredit(l)
 	for _, t := range s.tokens {
 		s.pending = append(s.pending, s.flights[t]...)
 	}
@@ -235,6 +239,7 @@ func (s *subscriber) lost(c *conn, why error) {
 	s.w.noteText(s.id, "unsubscribed", s.durable, 0, 0, why.Error())
 	if s.open {
 		s.termAt = s.w.now
+		s.credit.End(s.holds)
 	}
 	s.conn, s.open = nil, false
 	switch why {
@@ -261,6 +266,7 @@ func (s *subscriber) dies() {
 	s.conn, s.open, s.last = nil, false, nil
 	s.process = s.w.rng.Uint64()
 	s.pending, s.tokens, s.echoes, s.term = nil, nil, nil, 0
+	s.limited = limited{}
 	clear(s.flights)
 	s.again(s.w.draw(second / 2))
 }
@@ -305,11 +311,7 @@ func (s *subscriber) flush(l *link) {
 		s.tokens = append(s.tokens, token)
 		l.toServer(func() { l.node.call(func(now cluster.Now) { l.settle(ids, nacks, token, now) }) })
 	}
-	if l.back != (dispatch.Credit{}) {
-		back := l.back
-		l.back = dispatch.Credit{}
-		l.toServer(func() { l.node.call(func(cluster.Now) { l.node.svc.Grant(l.sub.ID, back) }) })
-	}
+	s.flushCredit(l)
 }
 
 // settle passes settlements to the service. It runs in a turn of the server's group.

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"github.com/perdure/perdure/cluster"
-	"github.com/perdure/perdure/durable/dispatch"
 	"github.com/perdure/perdure/store"
 )
 
@@ -72,10 +71,8 @@ func (s streams) enter(p phase) {
 	case healing:
 		for _, sub := range s.subscribers {
 			sub.quiet = 0
-			if sub.last != nil {
-				sub.last.giveMore(dispatch.Credit{Messages: 300, Bytes: 256 << 10})
-				sub.flushSoon()
-			}
+			sub.choose(300)
+			sub.credit.Shed(256 << 10) // more than it had
 		}
 	case lagging:
 		s.relieve()

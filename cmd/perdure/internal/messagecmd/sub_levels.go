@@ -123,8 +123,10 @@ func (ls levels) take(arrived []client.Delivery) {
 
 // widen asks for more messages without --ack. It reports whether a level can hold no more.
 func (ls levels) widen(o subOptions) (full bool) {
+	ended, end := context.WithCancel(context.Background())
+	end()
 	for _, l := range ls {
-		l.RaisePrefetch(o.window(len(l.held.messages)))
+		_ = l.SetPrefetch(ended, o.window(len(l.held.messages))) // it takes effect without a wait, and the next fetch reports an end
 		full = full || len(l.held.messages) >= mostHeld
 	}
 	return full
