@@ -3,6 +3,7 @@ package message
 import (
 	"encoding/base64"
 	"math"
+	"slices"
 	"strconv"
 	"time"
 	"unicode/utf8"
@@ -107,6 +108,7 @@ func appendTime(dst []byte, t time.Time) []byte {
 // makes it canonical. Bytes that are not UTF-8 become U+FFFD.
 func appendQuoted(dst []byte, s string) []byte {
 	const hex = "0123456789abcdef"
+	dst = slices.Grow(dst, len(s)+len(s)/64+2) // so a long text is copied once
 	dst = append(dst, '"')
 	for _, r := range s {
 		switch {
