@@ -31,8 +31,7 @@ func (w *world) check() {
 		w.judge.At(n.replicaID, s.Commit, s.First)
 	}
 	w.checkVotes()
-	w.retire()
-	w.resizing = w.resizing && (w.leaderOf() == nil || !w.seated()) // a leader tells the realm
+	w.endResize()
 	if w.step%fullEvery == 0 {
 		w.checkFully()
 	}

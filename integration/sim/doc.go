@@ -5,11 +5,11 @@
 //
 // All decisions are made by real code: [cluster.Replica] with Raft inside,
 // [service.Core] with the state machine, sessions and dispatch, messages and
-// matchers. These parts are simulated: the shell around a replica (shell.go does
+// matchers, and [flow.Credit] in each subscriber. These parts are simulated: the shell around a replica (shell.go does
 // what cluster.Group does, in the same order), the network between servers, disks
 // (clustertest.MemLog, which knows what would survive which crash), clocks, and
 // clients. The clients follow the protocol: publishers with sessions and windows,
-// subscribers with credit, acknowledgements and reconnects.
+// subscribers with acknowledgements and reconnects.
 //
 // Time is virtual. A run consists of steps. Each step lets a little time pass, runs
 // the events that are due, and then performs one action of a client or one fault.
@@ -22,7 +22,7 @@
 // replicas load what the most advanced old one had (inherit.go), and continue with higher
 // ids (fork.go). A new judge is told the entries of that replica (told.go), so it expects
 // exactly that state, and knows nothing of entries that were lost. The real package
-// lostquorum decides, and no server fails while it does.
+// repairplan decides, also when a resize ends. Its server may fail after it has ended the old replicas.
 //
 // Some clusters have read replicas (reader.go), and readers ask random replicas to confirm
 // that they have everything (read.go).

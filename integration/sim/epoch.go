@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/cluster/clustertest"
 	"github.com/perdure/perdure/internal/lostquorum"
 )
@@ -11,7 +13,7 @@ import (
 // If a majority of the cluster has forgotten something, the cluster begins its next epoch:
 // all seats get new replicas, and these load what the most advanced of the old ones had.
 // The servers do that by themselves (cold start) if the durability mode allows the loss,
-// and else an operator forces it. Package lostquorum makes the decisions, at one moment.
+// and else an operator forces it. Package repairplan makes the decisions, at one moment.
 // But the attempt may end when the old replicas have ended, and another server must begin again.
 
 // amnesia makes most servers forget their data at the same time. Another one may be away
@@ -43,29 +45,22 @@ func (w *world) amnesia() {
 	}
 }
 
-// formAgain begins the next epoch if this node, which has lost its replica, finds that
-// necessary and may do so without an operator.
-func (n *node) formAgain() {
-	w := n.w
-	members, _ := w.members(n)
-	if o := lostquorum.Assess(w.cluster(), members); o.Dead && len(o.Silent) == 0 && o.Allowed && o.First == n.seat {
-		w.seen.hit(ColdStart)
-		if w.resizing {
-			w.seen.hit(ColdStartResizing)
+// coldStart begins the next epoch without an operator. It checks that no loss comes of that which the durability mode forbids.
+func (w *world) coldStart() {
+	for _, n := range w.nodes {
+		founder := !n.late || n.replicaID != n.seat
+		switch {
+		case !n.up && !n.fenced:
+			w.judge.Failf("epoch %d: the servers form the cluster again while node %d is down with its data", w.epoch, n.id)
+		case n.fenced && founder && !n.allowed && w.setup.mode != clustertest.Memory:
+			w.judge.Failf("epoch %d: the servers form the cluster again, although node %d has lost what it had to keep", w.epoch, n.id)
 		}
-		w.beginEpoch(nil)
 	}
-}
-
-// leaveStranded ends the replica of this node if it is stranded, and if the cluster can have no
-// leader without such replicas.
-func (n *node) leaveStranded() {
-	w := n.w
-	if members, _ := w.members(n); members[n.seat].Stranded && lostquorum.OnlyStranded(w.cluster(), members) {
-		w.checkDead(w.nodes, "a stranded replica ends")
-		w.seen.hit(StrandedEnded)
-		n.giveUp()
+	w.seen.hit(ColdStart)
+	if w.resizing {
+		w.seen.hit(ColdStartResizing)
 	}
+	w.formAgain(nil)
 }
 
 // forcePatience is how long the operator waits for a cluster without a leader.
@@ -75,11 +70,13 @@ const forcePatience = 3 * second
 func (w *world) oversee() {
 	w.after(second/2+w.draw(second), w.oversee)
 	for _, n := range w.nodes {
-		n.leaveStranded() // its own server does that
+		if n.up && n.member().Stranded {
+			n.runReturn(&repairplan.Return{Seat: n.seat, Stranded: true}) // its own server does that
+		}
 	}
 	members, silent := w.members(nil)
 	gone := !slices.ContainsFunc(silent, func(n *node) bool { return n.up })
-	o := lostquorum.Assess(w.cluster(), members)
+	o := repairplan.Assess(w.cluster(), members)
 	itself := o.Dead && o.Allowed && len(silent) == 0 // perdure status says so
 	if itself || lostquorum.Electable(members) || w.resizing && len(silent) > 0 || !gone || 2*len(members) <= len(w.nodes) {
 		w.leaderless = 0
@@ -96,7 +93,7 @@ func (w *world) oversee() {
 		if w.resizing {
 			w.seen.hit(ForcedResizing)
 		}
-		w.beginEpoch(silent)
+		w.formAgain(silent)
 	}
 }
 
@@ -112,31 +109,65 @@ func (n *node) giveUp() {
 	}
 }
 
-// beginEpoch begins the next epoch without the missing nodes.
-func (w *world) beginEpoch(missing []*node) {
+// formAgain is the shell of the repair that begins the next epoch, without the missing nodes.
+func (w *world) formAgain(missing []*node) {
 	there := slices.DeleteFunc(slices.Clone(w.nodes), func(n *node) bool { return slices.Contains(missing, n) })
-	if w.checkDead(there, "the cluster is formed again"); w.judge.Err() != nil {
-		return
+	w.checkDead(there, "the cluster is formed again")
+	f := &repairplan.Forming{Cluster: w.cluster(), Newest: true}
+	for _, n := range missing {
+		f.Missing = append(f.Missing, n.seat)
 	}
-	members := map[uint64]lostquorum.Member{}
-	for _, n := range there {
+	var source *node
+	for w.judge.Err() == nil {
+		switch a := f.Next(); a.Kind {
+		case repairplan.EndReplicas:
+			f.Members = w.endReplicas(a.Seats)
+			if w.fault(0.2) { // the server that does this fails
+				w.seen.hit(EpochInterrupted)
+				return
+			}
+		case repairplan.SetAside:
+			f.SetAside = append(f.SetAside, a.Entry) // no log is damaged
+		case repairplan.AskFinal:
+			f.Finals = []repairplan.State{}
+		case repairplan.SaveState:
+			source = w.home(a.Seat)
+			f.Saved = append(f.Saved, repairplan.Found{Seat: a.Seat})
+		case repairplan.BeginEpoch:
+			w.beginEpoch(source, there, missing)
+			return
+		default:
+			w.judge.Failf("epoch %d: the repair says %s %s", w.epoch, a.Kind, a.Why)
+		}
+	}
+}
+
+// endReplicas ends the replicas in some seats, and returns what their servers say then.
+func (w *world) endReplicas(seats []uint64) repairplan.Members {
+	members := repairplan.Members{}
+	for _, n := range w.nodes {
+		if !slices.Contains(seats, n.seat) {
+			continue
+		}
 		n.giveUp()
-		members[n.seat] = n.member()
+		m := n.member()
+		if w.opts.Mutant == LeastSource && m.Last > 0 {
+			m.Term, m.Last = -m.Term, -m.Last
+		}
+		members[n.seat] = m
 	}
-	if w.fault(0.2) { // the server that does this fails
-		w.seen.hit(EpochInterrupted)
-		return
-	}
-	sources := lostquorum.Assess(w.cluster(), members).Sources
-	if w.opts.Mutant == LeastSource {
-		slices.Reverse(sources)
-	}
-	w.note(0, "epoch", uint64(w.epoch)+1, uint64(len(there)), uint64(len(sources)))
+	return members
+}
+
+// beginEpoch begins the next epoch with the log of source, which may be nil.
+func (w *world) beginEpoch(source *node, there, missing []*node) {
+	w.note(0, "epoch", uint64(w.epoch)+1, uint64(len(there)), 0)
+	w.checkSource(source, there)
 	switch {
-	case len(sources) > 0:
-		w.checkSource(sources)
-		w.inherit(w.home(sources[0].Seat))
-		stay(w.home(sources[0].Seat), there)
+	case w.judge.Err() != nil:
+	case source != nil:
+		w.inherit(source)
+		stay(source, there)
 	case w.saved == nil:
 		w.seen.hit(BeganEmpty)
 		w.past, w.heirs, w.next = nil, nil, nil
@@ -228,14 +259,18 @@ func (w *world) checkDead(nodes []*node, what string) {
 	}
 }
 
-// checkSource checks that the first source has every entry that was committed and that any
-// of the others has.
-func (w *world) checkSource(sources []lostquorum.Member) {
-	has := w.agreed(w.home(sources[0].Seat))
-	for _, m := range sources[1:] {
-		if other := w.agreed(w.home(m.Seat)); other > has {
-			w.judge.Failf("epoch %d begins with the log of replica %d, which has the committed entries up to %d; replica %d has them up to %d",
-				w.epoch+1, sources[0].Replica, has, m.Replica, other)
+// checkSource checks that no replica runs any more, and that the source has every committed entry that any of the nodes has.
+func (w *world) checkSource(source *node, nodes []*node) {
+	has := uint64(0)
+	if source != nil {
+		has = w.agreed(source)
+	}
+	for _, n := range nodes {
+		if n.up {
+			w.judge.Failf("epoch %d begins while replica %d still runs", w.epoch+1, n.replicaID)
+		}
+		if other := w.agreed(n); other > has {
+			w.judge.Failf("epoch %d begins with the committed entries up to %d; replica %d has them up to %d", w.epoch+1, has, n.replicaID, other)
 		}
 	}
 }

@@ -6,17 +6,29 @@ import (
 
 	"github.com/perdure/perdure/cluster/clustertest"
 	"github.com/perdure/perdure/internal/lostquorum"
+	"github.com/perdure/perdure/realm"
+	"github.com/perdure/perdure/realm/catalog"
 )
 
-// This file describes the world to package lostquorum, as the realm and package server/internal/state/hosted do.
+// This file describes the world to package repairplan, as the realm and package server/internal/state/hosted do.
 
 // cluster is what the realm says of the nodes.
-func (w *world) cluster() lostquorum.Cluster {
-	c := lostquorum.Cluster{Resizing: w.resizing && w.opts.Mutant != HideResize}
+func (w *world) cluster() *catalog.ClusterView {
+	c := &catalog.ClusterView{Epoch: w.epoch, Durability: realm.Sync}
+	if w.setup.mode == clustertest.Memory {
+		c.Durability = realm.Memory
+	}
+	if w.resizing && w.opts.Mutant != HideResize {
+		c.Resizing = w.revision
+	}
 	for _, n := range w.nodes {
-		c.Seats = append(c.Seats, lostquorum.Seat{
-			ID: n.seat, Server: strconv.FormatUint(n.id, 10), Leaving: n.leaving, Late: n.late, Memory: w.setup.mode == clustertest.Memory,
-		})
+		name := strconv.FormatUint(n.id, 10)
+		svc := catalog.ServiceView{Name: name, ServerName: name, ServerID: n.id, ReplicaID: n.seat, Late: n.late, Durability: c.Durability}
+		if n.leaving {
+			c.Leaving = append(c.Leaving, svc)
+		} else {
+			c.Services = append(c.Services, svc)
+		}
 	}
 	return c
 }

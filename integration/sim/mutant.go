@@ -41,7 +41,7 @@ const (
 	PromoteEarly   Mutant = "promote-early"   // a new replica gets its vote before it has caught up
 	ReuseReplica   Mutant = "reuse-replica"   // a new replica starts under the id of the lost one
 	LeastSource    Mutant = "least-source"    // an epoch begins with the least advanced log
-	HideResize     Mutant = "hide-resize"     // package lostquorum is not told that the cluster gets other services
+	HideResize     Mutant = "hide-resize"     // package repairplan is not told that the cluster gets other services
 	OldMessages    Mutant = "old-messages"    // a replica accepts messages for the one before it
 	OldAck         Mutant = "old-ack"         // a subscriber acknowledges messages of an earlier epoch
 	ReadLocally    Mutant = "read-locally"    // a replica confirms reads without asking the leader

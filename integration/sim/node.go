@@ -31,6 +31,7 @@ type node struct {
 	allowed bool   // the durability mode allows that loss
 	joining bool   // its replica is new, and has no vote yet
 	leaving bool   // the group shall not have its seat any more
+	told    uint64 // the last revision whose seats its replica was told
 	late    bool   // it is not a founder of the present epoch
 	left    bool   // it has left the group
 	reader  bool   // it is a read replica
@@ -149,7 +150,7 @@ func (n *node) start() {
 	n.replica = replica
 	n.up = true
 	if w.target != nil {
-		replica.SetSeats(w.revision, w.target, w.readerSeats()...)
+		n.tell(w.revision, w.target)
 	}
 	w.note(n.id, "start", n.life, w.judge.AppliedBy(n.replicaID), 0)
 	n.scheduleTick()

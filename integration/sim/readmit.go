@@ -3,15 +3,50 @@ package sim
 import (
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
 )
 
-// askToReturn asks the leader for a new replica, until the group has one for this node.
+// askToReturn repairs a node that has lost its replica, until it has a new one.
 func (n *node) askToReturn() {
-	w := n.w
 	n.asked++
-	n.owed = w.judge.Last()
+	n.owed = n.w.judge.Last()
+	n.runReturn(&repairplan.Return{Seat: n.seat, Lost: true})
+}
+
+// runReturn is the shell of the repair.
+func (n *node) runReturn(r *repairplan.Return) {
+	w := n.w
+	r.Cluster = w.cluster()
+	for {
+		switch a := r.Next(); a.Kind {
+		case repairplan.AskForReplica:
+			n.askForReplica(r)
+			return
+		case repairplan.AskMembers:
+			members, _ := w.members(n)
+			r.Rounds = append(r.Rounds, members)
+		case repairplan.AskRetired:
+			r.Retired = new(false) // no request comes late
+		case repairplan.EndReplica:
+			w.checkDead(w.nodes, "a stranded replica ends")
+			w.seen.hit(StrandedEnded)
+			n.giveUp()
+			return
+		case repairplan.FormAgain:
+			w.coldStart()
+			return
+		default:
+			return
+		}
+	}
+}
+
+// askForReplica asks the leader. Without an answer, the repair continues, and then begins again.
+func (n *node) askForReplica(r *repairplan.Return) {
+	w := n.w
 	ask, life := n.asked, n.life
 	pending := func() bool { return n.fenced && n.life == life && n.asked == ask }
 	w.after(w.draw(400*ms), func() {
@@ -36,8 +71,9 @@ func (n *node) askToReturn() {
 		}
 	})
 	w.after(second+w.draw(second), func() {
-		if pending() && !n.reader {
-			n.formAgain()
+		if pending() {
+			r.Refused = true
+			n.runReturn(r)
 		}
 		if pending() {
 			n.askToReturn()

@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
 )
@@ -10,7 +12,7 @@ import (
 // resize changes which nodes the group shall have: five instead of three, three instead of
 // five, or another one in place of one. It waits for an earlier change.
 func (w *world) resize() {
-	if len(w.nodes) < 3 || !w.seated() || len(w.all) > 40 || w.leaderOf() == nil && w.chance(0.9) {
+	if len(w.nodes) < 3 || w.resizing || !w.seated() || len(w.all) > 40 || w.leaderOf() == nil && w.chance(0.9) {
 		return
 	}
 	enter, leave := 1, 1
@@ -51,22 +53,50 @@ func (w *world) resize() {
 		if w.chance(0.2) {
 			late = 20 * second // it has no connection with a core server
 		}
-		n.after(w.draw(late), func() { n.call(func(cluster.Now) { n.replica.SetSeats(revision, target, w.readerSeats()...) }) })
+		n.after(w.draw(late), func() { n.call(func(cluster.Now) { n.tell(revision, target) }) })
 	}
 }
 
-// retire ends the nodes that the group shall not have any more, when all others agree that it
-// does not have them.
-func (w *world) retire() {
-	leaving, up := false, 0
-	for _, n := range w.nodes {
-		leaving = leaving || n.leaving
-		if n.up && !n.leaving {
-			up++
+// tell tells the replica which seats its group shall have.
+func (n *node) tell(revision uint64, seats []uint64) {
+	n.replica.SetSeats(revision, seats, n.w.readerSeats()...)
+	n.told = max(n.told, revision)
+}
+
+// endResize is the shell of the repair at the leader, whose group was told its seats.
+func (w *world) endResize() {
+	l := w.leaderOf()
+	if !w.resizing || l == nil || l.told != w.revision {
+		return
+	}
+	r := &repairplan.Resize{Cluster: w.cluster(), Told: l.told, Leads: true}
+	r.Cluster.Resizing = w.revision
+	for {
+		switch r.Next().Kind {
+		case repairplan.ReadStatus:
+			r.Status, r.Fits, r.Voters = new(l.replica.Status(l.now())), l.replica.Fits(), l.replica.Voters()
+		case repairplan.AskMembers:
+			r.Members, _ = w.members(l)
+		case repairplan.RecordResize:
+			w.resizing = false
+			w.retire()
+			return
+		default:
+			return
 		}
 	}
-	if !leaving || 2*up <= len(w.target) || !w.settled() {
-		return
+}
+
+// retire ends the nodes that the group shall not have any more. It checks that no other one counts on them.
+func (w *world) retire() {
+	for _, n := range w.nodes {
+		if n.leaving || !n.up {
+			continue
+		}
+		s := n.replica.Status(n.now())
+		if slices.ContainsFunc(n.seatsOf(s), func(seat cluster.Seat) bool { return w.home(seat.ID).leaving }) {
+			w.judge.Failf("the services that leave end, and replica %d still has the seats %+v", n.replicaID, s.Seats)
+		}
 	}
 	for _, n := range slices.Clone(w.nodes) {
 		if !n.leaving {

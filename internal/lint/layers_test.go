@@ -30,6 +30,7 @@ var layers = []layer{
 	{"internal/lint", nil},
 	{"internal/docpage", nil},
 	{"internal/testtier", nil},
+	{"internal/scripttest", nil},
 	{"internal/lazy", nil},
 	{"internal/amqp", nil},
 	{"internal/amqp/storename", nil},
@@ -69,6 +70,7 @@ var layers = []layer{
 	{"cluster/raftlog", of("cluster", "cluster/journal", "internal/heap", "internal/histogram", "internal/usertext")},
 	{"cluster/peer", of("cluster", "api/peer/v1", "internal/longlock", "internal/records", "internal/recycle", "internal/socket")},
 	{"cluster/promotion", of("cluster")},
+	{"internal/flow", nil},
 	{"internal/lostquorum", nil},
 	{"cluster/clustertest", of("cluster")},
 
@@ -82,7 +84,7 @@ var layers = []layer{
 	{"client/internal/clienterr", of("api/perdure/v1", "internal/cause")},
 	{"client/internal/route", of("client/internal/clienterr", "api/perdure/v1", "internal/lean", "internal/records", "internal/idle", "internal/socket")},
 	{"client", of("client/internal/...", "internal/cause", "internal/findings", "api/perdure/v1", "api/table/v1", "message", "internal/longlock",
-		"internal/tablelog", "internal/forgateway", "internal/lean", "internal/recycle", "internal/idle", "internal/usertext")},
+		"internal/flow", "internal/tablelog", "internal/forgateway", "internal/lean", "internal/recycle", "internal/idle", "internal/usertext")},
 	{"client/admin", of("client", "client/internal/...", "api/perdure/v1", "message", "realm", "internal/eventlog", "internal/passwords", "internal/standby",
 		"internal/longlock", "internal/usertext")},
 	{"client/tracing", of("client", "message", "internal/spannames")},
@@ -167,14 +169,14 @@ var layers = []layer{
 	{"server/internal/sitemodel", nil},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
-		"internal/lostquorum", "integration/...", "internal/amqp/queuename")},
+		"internal/flow", "internal/lostquorum", "integration/...", "internal/amqp/queuename")},
 }
 
 // rows has the parts of a server, bottom first. A part imports its own row, the rows below it, and belowServer.
 // Some parts lie outside the folder of their row, because gateways or commands import them.
 var rows = [][]string{
 	{"server/internal/base/...", "server/access", "server/audit", "server/fault", "server/meter", "server/metrics", "server/salvage",
-		"server/service/...", "server/states"},
+		"server/repairplan", "server/service/...", "server/states"},
 	{"server/internal/state/..."},
 	{"server/internal/control/...", "server/history"},
 	{"server/internal/rpc/...", "server/inproc"},
@@ -197,7 +199,7 @@ func partMayImport(dir, imported string) bool {
 // that no testing code is linked into the program.
 var testOnly = []string{
 	"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot",
-	"internal/docpage", "internal/testnet", "internal/testtier", "perduretest",
+	"internal/docpage", "internal/scripttest", "internal/testnet", "internal/testtier", "perduretest",
 }
 
 type layer struct {

@@ -12,7 +12,8 @@ import (
 // equal input must give equal output on every replica and in every replay.
 var pure = []string{
 	"message", "durable", "durable/dispatch", "store", "store/forward", "store/statefile", "realm/catalog", "cluster/promotion",
-	"internal/lostquorum", "server/service", "server/internal/control/placement", "server/internal/control/watchdog/judge",
+	"internal/flow", "internal/lostquorum", "server/repairplan", "server/service",
+	"server/internal/control/placement", "server/internal/control/watchdog/judge",
 	"internal/amqp/wire", "gateway/amqp/internal/channelstate", "internal/amqp/routing", "internal/amqp/topology",
 }
 

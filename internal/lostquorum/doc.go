@@ -2,5 +2,5 @@
 // again if it cannot. A wrong decision loses confirmed messages. The package is a core: it knows only the
 // seats of the cluster, and what their servers have said at one moment.
 //
-// It asks no server, and it ends no replica. Package server/internal/control/repair does both, and so does the simulator.
+// Package server/repairplan acts on its answers.
 package lostquorum

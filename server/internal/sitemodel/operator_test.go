@@ -13,8 +13,8 @@ import (
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/control/repair"
 	"github.com/perdure/perdure/server/internal/rpc/sites"
+	"github.com/perdure/perdure/server/repairplan"
 )
 
 // This file has what an operator sees of the model, and does to it. The product judges the status, and decides what a command accepts.
@@ -146,7 +146,7 @@ func (d *deployment) run(w world, command string, interrupted bool) (world, erro
 		}
 		d.release(&w)
 	case "force-quorum":
-		if err := repair.WeighForce(c, d.members(&w, v), strings.FieldsFunc(value, func(r rune) bool { return r == ',' })); err != nil {
+		if _, err := repairplan.WeighForce(c, d.members(&w, v), strings.FieldsFunc(value, func(r rune) bool { return r == ',' })); err != nil {
 			return w, err
 		}
 		d.beginEpoch(&w)

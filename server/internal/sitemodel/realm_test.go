@@ -11,8 +11,8 @@ import (
 	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/control/repair"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
+	"github.com/perdure/perdure/server/repairplan"
 )
 
 // This file models the servers of a realm with one cluster, and what they do by themselves. Their views are real ones.
@@ -500,7 +500,7 @@ func (d *deployment) outlook(w *world, v *version) (stuck, allowed bool) {
 		return false, false
 	}
 	members := d.members(w, v)
-	o := repair.Assess(v.main, members)
+	o := repairplan.Assess(v.main, members)
 	if len(o.Silent) > 0 {
 		return false, false
 	}

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/perdure/perdure/server/internal/base/submit"
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/states"
 )
@@ -24,14 +27,18 @@ type stateCopy struct {
 	StateHash string `json:"state_hash"`
 }
 
-// copyState has another server of the cluster copy the state that the service in a seat has
-// saved. It tries the servers one after the other.
-func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat uint64, saved rescued, missing []uint64) error {
-	if saved.File == "" {
-		return nil // it was copied when it was saved, for an earlier epoch
-	}
+// copyState has another server of the cluster copy the state that the service in a seat has saved. It tries the servers one after
+// the other, and leaves enough of the time of ctx to change the realm.
+func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat uint64, saved repairplan.State, missing []uint64) error {
+	end, _ := ctx.Deadline() // formAgainTimeout
+	ctx, cancel := context.WithDeadline(ctx, end.Add(-2*submit.Timeout))
+	defer cancel()
 	from := c.Service(seat)
 	err := rp.copyStateTo(ctx, c, c.Services, from.ServerID, saved, missing)
+	if err != nil {
+		rp.Process.Logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs",
+			"cluster", c.Name, "server", from.ServerName, "err", err)
+	}
 	if c.HasSites() && !from.Standby {
 		if err := rp.copyStateTo(ctx, c, c.Standbys(), from.ServerID, saved, missing); err != nil {
 			rp.Process.Logger.Warn("the standby site lacks the state with which the epoch begins, until the cluster has loaded it", "cluster", c.Name, "err", err)
@@ -41,7 +48,7 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 }
 
 // copyStateTo has the server of one of some services copy a state from another server.
-func (rp *Repairer) copyStateTo(ctx context.Context, c *catalog.ClusterView, services []catalog.ServiceView, from uint64, saved rescued, missing []uint64) error {
+func (rp *Repairer) copyStateTo(ctx context.Context, c *catalog.ClusterView, services []catalog.ServiceView, from uint64, saved repairplan.State, missing []uint64) error {
 	errs := []error{errors.New("no other server of the cluster could copy it")}
 	for _, svc := range services {
 		if svc.ServerID == from || slices.Contains(missing, svc.ReplicaID) {

@@ -5,6 +5,6 @@
 //
 // This package is not offered to users, and may change in any version.
 //
-// The reconciler calls [Repairer.Pass] once in each of its passes. Work that waits for other servers runs
-// in the background.
+// Package repairplan has the decisions, and this package is its shell. The reconciler calls [Repairer.Pass] once in each of its passes.
+// Work that waits for other servers runs in the background.
 package repair

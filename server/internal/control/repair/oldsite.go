@@ -3,10 +3,11 @@ package repair
 import (
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/states"
 )
 
@@ -16,11 +17,7 @@ import (
 
 // forsaken reports whether a copy has entries, and ends in an earlier era than that of its cluster.
 func (rp *Repairer) forsaken(c *catalog.ClusterView, d realm.Durability, copyID uint64) bool {
-	if c.Era == 0 {
-		return false
-	}
-	term, last, _ := rp.Engines.Position(d, copyID)
-	return last > 0 && cluster.EraOf(term) < c.Era
+	return repairplan.OfEarlierEra(c, rp.describe(c, d, copyID))
 }
 
 // nameOfForsaken returns the name for the state of a forsaken copy. A lossless promotion has lost nothing of
@@ -38,20 +35,12 @@ func lostNothing(b *catalog.Beginning, d cluster.Description) bool {
 
 // forsakenCopies returns the forsaken copies of a cluster that no service has any more.
 func (rp *Repairer) forsakenCopies(v *catalog.View, c *catalog.ClusterView) (list []leftover) {
-	if c.Era == 0 {
-		return nil
-	}
-	for d := range datadir.Modes {
-		for _, id := range rp.outdated(d, c) {
-			if !rp.forsaken(c, d, id) {
-				continue
-			}
-			l := rp.leftover(v, d, id)
-			if here := slices.IndexFunc(c.All(), func(s catalog.ServiceView) bool { return s.ServerName == rp.Process.Name }); here >= 0 {
-				l.service = c.All()[here].Name
-			}
-			l.cluster = c
-			list = append(list, l)
+	list = rp.oldCopies(c, nil, repairplan.Forsaken)
+	here := slices.IndexFunc(c.All(), func(s catalog.ServiceView) bool { return s.ServerName == rp.Process.Name })
+	for i, l := range list {
+		list[i].service = rp.leftover(v, l.durability, l.copy).service
+		if here >= 0 {
+			list[i].service = c.All()[here].Name
 		}
 	}
 	return list

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/peers"
@@ -17,10 +19,8 @@ import (
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
-// A service whose copy may have forgotten something returns with a new replica: see
-// package cluster, membership.go. This file has the servers' part. The server of the lost
-// replica asks the leader of the cluster for a new replica id, records it, makes an empty
-// copy under that id, and starts the replica.
+// This file carries out [repairplan.Return]. The server of the lost replica asks the leader of the cluster for a new replica id,
+// records it, makes an empty copy under that id, and starts the replica.
 
 // readmitAll asks for new replicas in place of those that may have forgotten something. If
 // no leader can admit them, it has the cluster formed again. This runs in the background,
@@ -39,12 +39,7 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 			continue
 		}
 		rp.Process.Go(func() {
-			var again bool
-			if h.Lost() {
-				again = rp.readmit(ctx, v, c, h)
-			} else if again = rp.leaveRetired(ctx, c, h); !again && h.Stranded() {
-				rp.leaveStranded(ctx, c, h)
-			}
+			again := rp.runReturn(ctx, v, c, h)
 			rp.Readmitting.End([2]uint64{h.Cluster, h.Seat})
 			if again {
 				rp.WakeReconciler.Send()
@@ -53,51 +48,77 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 	}
 }
 
-// readmit asks for a new replica for a lost service. It reports whether the next pass is due.
-func (rp *Repairer) readmit(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Member) (again bool) {
-	if why := rp.supersede(h); why != "" {
-		h.Needs.Store(&hosted.Need{Text: why})
-		return false
-	}
-	if why := rp.Engines.Broken(h.Durability); why != "" {
-		h.Needs.Store(&hosted.Need{Text: why, Operator: true})
-		return false
-	}
+// runReturn repairs one service. It reports whether the next pass is due.
+func (rp *Repairer) runReturn(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Member) (again bool) {
 	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
-	asking, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
-	defer cancel()
-	got, err := rp.askForReplica(asking, c, h.Seat)
-	if err == nil {
-		err = rp.newReplica(h, c, got)
+	r := &repairplan.Return{Cluster: c, Seat: h.Seat, Lost: h.Lost(), Stranded: h.Stranded(), Broken: rp.Engines.Broken(h.Durability)}
+	log, err := rp.Engines.Log(h.Durability, h.Copy)
+	hasLog := err == nil
+	r.Ended = hasLog && log.Ended()
+	for {
+		r.Switching = nil
+		if newest := rp.Realm.View().ClusterByID(c.ID); newest != nil && newest.Switching {
+			r.Switching = newest
+		}
+		r.GaveUp = hasLog && log.GaveUp()
+		switch a := r.Next(); a.Kind {
+		case repairplan.Supersede:
+			if err := log.Supersede(); err != nil {
+				return rp.await(ctx, r, h, hosted.Need{Text: err.Error()})
+			}
+			r.Ended = false
+		case repairplan.AskForReplica:
+			replica, err := rp.readmit(ctx, c, h)
+			if err == nil {
+				logger.Info("service returns with a new replica", "replica", replica)
+				return true
+			}
+			logger.Debug("no new replica yet", "err", err)
+			r.Refused = true
+		case repairplan.AskMembers:
+			r.Rounds = append(r.Rounds, rp.Services.AskMembers(ctx, c))
+		case repairplan.AskRetired:
+			r.Retired = new(rp.isRetired(ctx, c, h.Replica))
+		case repairplan.EndReplica:
+			_, err := rp.retireReplica(ctx, c, h.Seat)
+			if err == nil {
+				logger.Warn("a new replica ends, and its service asks for another one", "replica", h.Replica, "why", a.Why)
+			}
+			return err == nil
+		case repairplan.FormAgain:
+			need := hosted.Need{Text: repairplan.OthersForm}
+			if err := rp.formAgain(ctx, v, c, nil); err != nil {
+				need.Text = "waits: the cluster cannot be formed again yet: " + err.Error()
+			}
+			return rp.await(ctx, r, h, need)
+		case repairplan.Wait:
+			return rp.await(ctx, r, h, hosted.Need{Text: a.Why, Operator: a.Operator})
+		default:
+			return false
+		}
 	}
-	if err == nil {
-		logger.Info("service returns with a new replica", "replica", got.Replica)
-		return true
-	}
-	logger.Debug("no new replica yet", "err", err)
-	forming, cancel := context.WithTimeout(ctx, formAgainTimeout)
-	defer cancel()
-	why, operator := rp.formAgain(forming, v, c, h)
-	h.Needs.Store(&hosted.Need{Text: why, Operator: operator})
-	if !errors.Is(h.Err, ErrLate) && c.Stays(h.Seat) {
+}
+
+// await records what a lost service needs. It reports whether the next pass is due.
+func (rp *Repairer) await(ctx context.Context, r *repairplan.Return, h *hosted.Member, need hosted.Need) (again bool) {
+	h.Needs.Store(&need)
+	joinsOrLeaves := errors.Is(h.Err, ErrLate) || !r.Cluster.Stays(h.Seat)
+	if !r.Refused || !joinsOrLeaves {
 		return false
 	}
 	process.Pause(ctx, hosted.PassEvery) // it may wait for long, while others get their copies
 	return true
 }
 
-// leaveRetired ends the replica of a service if the group has replaced it, and reports whether it
-// did. The service then asks for another one. A leader replaces a replica that runs if it gets an
-// earlier request of the same server late. Nobody tells that replica: it only hears no leader.
-func (rp *Repairer) leaveRetired(ctx context.Context, c *catalog.ClusterView, h *hosted.Member) bool {
-	if !c.Stays(h.Seat) || !rp.isRetired(ctx, c, h.Replica) {
-		return false
+// readmit gets a new replica for a lost service, and returns its id.
+func (rp *Repairer) readmit(ctx context.Context, c *catalog.ClusterView, h *hosted.Member) (uint64, error) {
+	ctx, cancel := context.WithTimeout(ctx, realmnode.ReadmitTimeout)
+	defer cancel()
+	got, err := rp.askForReplica(ctx, c, h.Seat)
+	if err != nil {
+		return 0, err
 	}
-	if _, err := rp.retireReplica(ctx, c, h.Seat); err != nil {
-		return false
-	}
-	rp.Process.Logger.Warn("the cluster has replaced the replica of a service, which asks for another one", "cluster", c.Name, "service", h.Name, "replica", h.Replica)
-	return true
+	return got.Replica, rp.newReplica(h, c, got)
 }
 
 // retirement asks whether a group has replaced a replica.
@@ -121,21 +142,14 @@ func (rp *Repairer) onRetired(ctx context.Context, m retirement) (bool, error) {
 	return slices.ContainsFunc(rp.Services.Of(m.Cluster), func(h *hosted.Member) bool { return h.Running() && h.Group.Retired(ctx, m.Replica) }), nil
 }
 
-// confirmRejoin finds out whether the others count on the replicas that have taken over a seat
-// here. A replica campaigns with the configuration that it has applied. If the next server
-// fails before the last replica has applied the new one, the group may find no leader. So
-// this server is not ready before that: whoever restarts servers in turn waits for it. A
-// server that does not answer is not waited for.
+// confirmRejoin finds out whether the others count on the replicas that have taken over a seat here.
 func (rp *Repairer) confirmRejoin(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	for _, h := range list {
 		if h.Replica == h.Seat || h.Settled.Load() || !h.Running() || !slices.Contains(h.Group.Voters(), h.Replica) {
 			continue
 		}
-		settled := true
 		c := v.ClusterByID(h.Cluster)
-		for seat, m := range rp.Services.AskMembers(ctx, c) {
-			settled = settled && (m.Lost || !c.Votes(seat) || slices.Contains(m.Voters, h.Replica))
-		}
+		settled := repairplan.CountOn(c, rp.Services.AskMembers(ctx, c), h.Replica)
 		if h.Settled.Store(settled); !settled {
 			time.AfterFunc(realmnode.SettleEvery, rp.WakeReconciler.Send)
 		} else {
@@ -156,9 +170,9 @@ func (rp *Repairer) newReplica(h *hosted.Member, c *catalog.ClusterView, got rea
 		return err
 	}
 	if rp.forsaken(c, h.Durability, h.Copy) {
-		return nil // retireForsaken sets it aside
+		return nil // retireCopies sets it aside
 	}
-	if err := rp.Engines.Remove(h.Durability, h.Copy); err != nil {
+	if err := rp.removeCopy(leftover{durability: h.Durability, copy: h.Copy, successor: h}); err != nil {
 		rp.Process.Logger.Warn("the copy of a replaced replica was not removed", "cluster", c.Name, "service", h.Name, "err", err)
 	}
 	return nil
@@ -202,7 +216,11 @@ func (rp *Repairer) onReadmit(ctx context.Context, m realmnode.Readmission) (rea
 			return realmnode.Readmitted{}, fmt.Errorf("cluster %s is admitting another service", c.Name)
 		}
 		defer rp.admitting.End(c.ID)
-		if err := rp.copying(ctx, c, h, m.Seat); err != nil {
+		st, err := h.Group.Status(ctx)
+		if err == nil {
+			err = repairplan.CopiesFirst(c, &st, rp.Peers.Down(), m.Seat)
+		}
+		if err != nil {
 			return realmnode.Readmitted{}, err
 		}
 	}
@@ -243,7 +261,7 @@ func (rp *Repairer) admitter(ctx context.Context, c *catalog.ClusterView, seat u
 // The calls with which servers repair a cluster.
 const (
 	retiredCall   = peers.Call[retirement, bool](peers.CallRetired)
-	rescueCall    = peers.Call[rescue, rescued](peers.CallRescue)
+	rescueCall    = peers.Call[rescue, repairplan.State](peers.CallRescue)
 	copyStateCall = peers.Call[stateCopy, peers.None](peers.CallCopyState)
 )
 

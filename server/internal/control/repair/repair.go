@@ -44,8 +44,7 @@ type Repairer struct {
 	tidied         bool                 // see retireLeftCopies
 	leftovers      sync.Map             // copy -> leftover; see retire
 	unretired      sync.Map             // copy -> keptCopy
-	retiring       atomic.Bool          // see retireAll
-	forsaking      atomic.Bool          // see retireForsaken
+	retiring       atomic.Bool          // the job of retireCopies runs
 	promotion      atomic.Uint64        // the newest one in the view of the last pass
 	coreStall      hosted.Stall
 }
@@ -66,11 +65,8 @@ func New(o Options) *Repairer {
 func (rp *Repairer) Pass(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	rp.readmitAll(ctx, v, list)
 	rp.confirmRejoin(ctx, v, list)
-	rp.resize(ctx, v, list)
+	rp.resizeAll(ctx, v, list)
 	rp.recordEpochStart(ctx, v, list)
-	rp.removeOldCopies(ctx, v, list)
-	rp.retireLeftCopies(v, list)
-	rp.retireAll(ctx, v)
-	rp.retireForsaken(ctx, v)
+	rp.retireCopies(ctx, v, list)
 	rp.watchCore(v)
 }

@@ -5,15 +5,128 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
+// This file deletes the old copies, of which [repairplan.Copies] decides. One job takes them one after the other, because it may have
+// to set their messages aside. After a failure, the next pass tries again.
+
+// retireCopies marks the old copies that need it, and starts that job unless it runs.
+func (rp *Repairer) retireCopies(ctx context.Context, v *catalog.View, list []*hosted.Member) {
+	defer rp.promotion.Store(v.Promotions.Number())
+	rp.retireLeftCopies(v, list)
+	var due []dueCopies
+	for i := range v.Clusters {
+		if c := &v.Clusters[i]; len(rp.forsakenCopies(v, c)) > 0 {
+			due = append(due, dueCopies{c.ID, func() []leftover { return rp.forsakenCopies(v, c) }})
+		}
+	}
+	for _, h := range list {
+		c := v.ClusterByID(h.Cluster)
+		if len(rp.oldCopies(c, h, repairplan.Mark, repairplan.Retire)) == 0 || !rp.saving.Begin(c.ID) {
+			continue
+		}
+		rp.markCopies(c, h)
+		rp.saving.End(c.ID)
+		due = append(due, dueCopies{c.ID, func() []leftover {
+			rp.markCopies(c, h)
+			return rp.oldCopies(c, h, repairplan.Retire)
+		}})
+	}
+	for _, l := range rp.leftovers.Range {
+		due = append(due, dueCopies{l.(leftover).cluster.ID, func() []leftover { return []leftover{l.(leftover)} }})
+	}
+	if len(due) == 0 || !rp.retiring.CompareAndSwap(false, true) {
+		return
+	}
+	rp.Process.Go(func() {
+		defer rp.retiring.Store(false)
+		for _, d := range due {
+			if !rp.saving.Begin(d.cluster) {
+				continue
+			}
+			for _, l := range d.list() {
+				rp.retireNow(ctx, v, l)
+			}
+			rp.saving.End(d.cluster)
+		}
+	})
+}
+
+// dueCopies are some copies of a cluster. The job lists them while the cluster is busy with saving, because a replica may get the number of a
+// copy as soon as that is deleted.
+type dueCopies struct {
+	cluster uint64
+	list    func() []leftover
+}
+
+// copiesOf returns what this server knows of the copies of a cluster. c is nil if the view lacks it.
+func (rp *Repairer) copiesOf(cluster uint64, c *catalog.ClusterView) *repairplan.Copies {
+	return &repairplan.Copies{Cluster: c, Taken: rp.Seats.Of(cluster)}
+}
+
+// outdated returns the copies of a cluster in one mode that no service has any more.
+func (rp *Repairer) outdated(d realm.Durability, c *catalog.ClusterView) []uint64 {
+	ids := rp.Engines.Of(d, c.ID)
+	k := rp.copiesOf(c.ID, c)
+	return slices.DeleteFunc(ids, func(id uint64) bool { return !k.Outdated(id & 0xffff) })
+}
+
+// KeepsOutdated reports whether this server has a copy of a cluster that no service has any more.
+func (rp *Repairer) KeepsOutdated(c *catalog.ClusterView) bool {
+	for d := range datadir.Modes {
+		if len(rp.outdated(d, c)) > 0 {
+			return true
+		}
+	}
+	return false
+}
+
+// describe reads the end of a copy, if its cluster has eras.
+func (rp *Repairer) describe(c *catalog.ClusterView, d realm.Durability, id uint64) repairplan.Copy {
+	of := repairplan.Copy{Number: id & 0xffff}
+	if c.Era > 0 {
+		of.Term, of.Last, _ = rp.Engines.Position(d, id)
+	}
+	return of
+}
+
+// oldCopies returns the copies of a cluster that have one of some fates. h is its service here, or nil.
+func (rp *Repairer) oldCopies(c *catalog.ClusterView, h *hosted.Member, fates ...repairplan.Fate) (list []leftover) {
+	if c.Epoch == 0 && c.Era == 0 {
+		return nil // most passes need no listing
+	}
+	for d := range datadir.Modes { // the durability may have changed since
+		for _, id := range rp.outdated(d, c) {
+			k, l := rp.copiesOf(c.ID, c), leftover{cluster: c, durability: d, copy: id, successor: h}
+			if h != nil {
+				k.Running, k.Late, l.service = h.Running(), h.Late, h.Name
+			}
+			if slices.Contains(fates, k.Next(rp.describe(c, d, id))) {
+				list = append(list, l)
+			}
+		}
+	}
+	return list
+}
+
+// markCopies marks the copies without which the present epoch of a service began. The cluster is busy with saving.
+func (rp *Repairer) markCopies(c *catalog.ClusterView, h *hosted.Member) {
+	for _, l := range rp.oldCopies(c, h, repairplan.Mark, repairplan.Retire) {
+		if err := rp.recordAbsence(l); err != nil {
+			rp.Process.Logger.Warn("an old copy is not marked yet as one that may have lost messages", "cluster", c.Name, "service", h.Name, "err", err)
+		}
+	}
+}
+
 // retireLeftCopies retires the copies of services and clusters that left the realm while this server did not
 // look: the realm does not list them any more, so no pass meets them. It does so once, because a
-// running server retires such copies at once. Copies from earlier epochs belong to removeOldCopies.
+// running server retires such copies at once.
 func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Member) {
 	if rp.tidied || v.Revision == 0 {
 		return
@@ -35,37 +148,15 @@ func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Member) {
 	}
 	for d, ids := range found {
 		for _, id := range ids {
-			if rp.hasLeft(v, d, id) {
+			if rp.copiesOf(id>>16, v.ClusterByID(id>>16)).HasLeft(v, id&0xffff) {
 				rp.retire(v, rp.leftover(v, d, id))
 			}
 		}
 	}
 }
 
-// hasLeft reports whether the service of a copy has certainly left the realm. The view may be older
-// than the copy.
-func (rp *Repairer) hasLeft(v *catalog.View, d realm.Durability, id uint64) bool {
-	c := v.ClusterByID(id >> 16)
-	if c == nil {
-		return true
-	}
-	if slices.Contains(rp.outdated(d, c), id) {
-		return c.Epoch == 0 && c.Resizing == 0
-	}
-	// If the realm has passed a seat that is later than all of the cluster, it has lost the seat.
-	seat := rp.seatOf(id)
-	return c.Service(seat) == nil && v.PassedReplica(c.ID, seat)
-}
-
 // seatOf returns the seat to which a copy belongs.
-func (rp *Repairer) seatOf(id uint64) uint64 {
-	for seat, replica := range rp.Seats.Of(id >> 16) {
-		if datadir.CopyID(id>>16, replica) == id {
-			return seat
-		}
-	}
-	return id & 0xffff
-}
+func (rp *Repairer) seatOf(id uint64) uint64 { return rp.copiesOf(id>>16, nil).SeatOf(id & 0xffff) }
 
 // leftover describes a copy. It takes the names from the view with which this process began, or
 // from v. If neither has them, it uses the ids.
@@ -90,7 +181,7 @@ func (rp *Repairer) RetireService(v *catalog.View, h *hosted.Member) {
 	rp.retire(v, leftover{cluster: h.Known, service: h.Name, durability: h.Durability, copy: h.Copy})
 }
 
-// retire deletes a leftover. In a realm that was formed again, that takes a while: see retireAll.
+// retire deletes a leftover. In a realm that was formed again, that takes a while, and the job does it.
 func (rp *Repairer) retire(v *catalog.View, l leftover) {
 	if !v.Forced() {
 		err := rp.removeCopy(l)
@@ -102,45 +193,21 @@ func (rp *Repairer) retire(v *catalog.View, l leftover) {
 	rp.leftovers.Store(l.copy, l)
 }
 
-// retireAll deletes the leftovers in the background, and sets their messages aside if necessary. It
-// tries again in each pass.
-func (rp *Repairer) retireAll(ctx context.Context, v *catalog.View) {
-	var all []leftover
-	for _, l := range rp.leftovers.Range {
-		all = append(all, l.(leftover))
-	}
-	if len(all) == 0 || !rp.retiring.CompareAndSwap(false, true) {
-		return
-	}
-	rp.Process.Go(func() {
-		defer rp.retiring.Store(false)
-		for _, l := range all {
-			if !rp.saving.Begin(l.cluster.ID) {
-				continue // removeOldCopies may work on the same copy
-			}
-			if rp.retireNow(ctx, v, l) {
-				rp.leftovers.Delete(l.copy)
-			}
-			rp.saving.End(l.cluster.ID)
-		}
-	})
-}
-
-// retireNow sets the messages of a leftover aside if necessary, and deletes it. It reports whether that has
-// succeeded; otherwise the status says why not. The caller has made the cluster busy with saving.
-func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) bool {
+// retireNow sets the messages of a leftover aside if necessary, and deletes it. After a failure the status says why. The caller has
+// made the cluster busy with saving.
+func (rp *Repairer) retireNow(ctx context.Context, v *catalog.View, l leftover) {
 	err := rp.saveIfNeeded(ctx, v, l)
 	if err == nil {
 		err = rp.removeCopy(l)
 	}
 	if err == nil {
+		rp.leftovers.Delete(l.copy)
 		rp.unretired.Delete(l.copy)
-		return true
+		return
 	}
 	if rp.keep(l, err) && ctx.Err() == nil {
 		rp.Process.Logger.Warn("an old copy is not set aside yet", "cluster", l.cluster.Name, "service", l.service, "err", err)
 	}
-	return false
 }
 
 // removeCopy deletes a leftover, and the record of its seat.
@@ -156,68 +223,4 @@ func (rp *Repairer) removeCopy(l leftover) error {
 	}
 	rp.Process.Logger.Info("service removed", "cluster", l.cluster.Name, "service", l.service)
 	return nil
-}
-
-// removeOldCopies deletes the copies from earlier epochs of a cluster, once the cluster has the
-// content with which its present epoch begins. Copies of earlier eras belong to retireForsaken.
-func (rp *Repairer) removeOldCopies(ctx context.Context, v *catalog.View, list []*hosted.Member) {
-	for _, h := range list {
-		c := v.ClusterByID(h.Cluster)
-		if c.Epoch == 0 {
-			continue
-		}
-		due := c.StateHash == "" && h.Running()
-		mayBeAbsent := h.Late && rp.KeepsOutdated(c)
-		if !due && !mayBeAbsent {
-			continue
-		}
-		if !rp.saving.Begin(c.ID) {
-			continue // it is being done; a replica may get the number of a copy that is deleted now
-		}
-		var old []leftover
-		for d := range datadir.Modes { // the durability may have changed since
-			for _, id := range rp.outdated(d, c) {
-				if !rp.forsaken(c, d, id) {
-					old = append(old, leftover{cluster: c, service: h.Name, durability: d, copy: id, successor: h})
-				}
-			}
-		}
-		for _, l := range old {
-			if err := rp.recordAbsence(l); err != nil {
-				rp.Process.Logger.Warn("an old copy is not marked yet as one that may have lost messages", "cluster", c.Name, "service", h.Name, "err", err)
-			}
-		}
-		if !due || len(old) == 0 {
-			rp.saving.End(c.ID)
-			continue
-		}
-		rp.Process.Go(func() {
-			defer rp.saving.End(c.ID)
-			for _, l := range old {
-				rp.retireNow(ctx, v, l)
-			}
-		})
-	}
-}
-
-// retireForsaken sets the forsaken copies aside in the background, one after the other, and deletes them. It does not
-// wait for a new replica or a leader: a copy in memory would not survive the next restart.
-func (rp *Repairer) retireForsaken(ctx context.Context, v *catalog.View) {
-	defer rp.promotion.Store(v.Promotions.Number())
-	if !slices.ContainsFunc(v.Clusters, func(c catalog.ClusterView) bool { return len(rp.forsakenCopies(v, &c)) > 0 }) || !rp.forsaking.CompareAndSwap(false, true) {
-		return
-	}
-	rp.Process.Go(func() {
-		defer rp.forsaking.Store(false)
-		for i := range v.Clusters {
-			c := &v.Clusters[i]
-			if !rp.saving.Begin(c.ID) {
-				continue
-			}
-			for _, l := range rp.forsakenCopies(v, c) {
-				rp.retireNow(ctx, v, l)
-			}
-			rp.saving.End(c.ID)
-		}
-	})
 }

@@ -10,6 +10,7 @@ import (
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
+	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/fault"
@@ -44,6 +45,74 @@ func (rp *Repairer) saveIfNeeded(ctx context.Context, v *catalog.View, l leftove
 		return rp.saveLeftBehind(ctx, l, log)
 	}
 	return rp.saveIfLost(ctx, v, l)
+}
+
+// leftBehind returns the log of a copy without which an epoch began, or that has gone astray. It returns nil for any other copy.
+// A copy that the present group has filled is not such a copy. A change of the durability replaces it, and loses nothing.
+func (rp *Repairer) leftBehind(l leftover) (*raftlog.Log, error) {
+	if l.successor == nil {
+		return nil, nil
+	}
+	if _, last, _ := rp.Engines.Position(l.durability, l.copy); last == 0 {
+		return nil, nil
+	}
+	log, err := rp.Engines.Log(l.durability, l.copy)
+	if err != nil {
+		return nil, err
+	}
+	absent := l.successor.Late && !cluster.AssignedIn(log.Copy().ReplicaID, l.cluster.Epoch)
+	if absent || log.Absent() || log.Astray() {
+		return log, nil
+	}
+	return nil, nil
+}
+
+// wasReader reports whether a copy that was left behind is of a read replica that was there. No group begins with a read replica.
+func wasReader(l leftover, log *raftlog.Log) bool { return l.successor.Reader.Load() && log.GaveUp() }
+
+// recordAbsence marks a copy that was left behind. The realm knows only who was absent when the present epoch began.
+// Without the mark, the server would delete the copy unsaved if the cluster is formed once more before the file is written.
+func (rp *Repairer) recordAbsence(l leftover) error {
+	log, err := rp.leftBehind(l)
+	if err != nil || log == nil {
+		return err
+	}
+	if log.Absent() || log.Astray() || wasReader(l, log) {
+		return nil
+	}
+	return log.FenceAsAbsent()
+}
+
+// saveLeftBehind sets the state of such a copy aside, because it may have messages that the cluster has lost.
+func (rp *Repairer) saveLeftBehind(ctx context.Context, l leftover, log *raftlog.Log) error {
+	if wasReader(l, log) {
+		return nil
+	}
+	c, old := l.cluster, *l.successor
+	old.Durability, old.Copy, old.Replica = l.durability, l.copy, log.Copy().ReplicaID
+	file := rp.States.Unused(rp.nameOfAbsent(c, l.copy, log).File(c.Name, l.service), old.Replica)
+	term, err := cluster.TermAlone(log)
+	if err != nil {
+		return err
+	}
+	var stores []store.StoreStats
+	if err := rp.alone(ctx, c, &old, func(h *hosted.Member) error {
+		if err := h.Group.Do(ctx, func(cluster.Now) { stores = h.Core.Stats() }); err != nil {
+			return err
+		}
+		t := rp.Transfer.StateTarget(c, h)
+		t.Term = term
+		if _, err := rp.States.SaveLast(ctx, t, file); err != nil {
+			return &unsavedError{err, stores}
+		}
+		return nil
+	}); err != nil {
+		return err
+	}
+	rp.Process.Logger.Warn("the cluster was formed again without the data of this service; "+
+		"its state is set aside, and may have messages that the cluster has lost",
+		"cluster", c.Name, "service", l.service, "file", file)
+	return nil
 }
 
 // saveIfLost sets the messages of a leftover aside, unless the realm's log has recorded its end.

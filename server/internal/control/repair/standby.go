@@ -10,7 +10,6 @@ import (
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/cluster/raftlog"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/states"
 )
 
@@ -22,34 +21,6 @@ import (
 func (rp *Repairer) EndStandby(ctx context.Context, c *catalog.ClusterView, seat uint64) error {
 	_, err := rp.retireReplica(ctx, c, seat)
 	return err
-}
-
-// supersede prepares the request of a lost service for a new replica, or says why it must wait. A leader excuses a standby
-// that asks, so its ended log does not count as whole any more.
-func (rp *Repairer) supersede(h *hosted.Member) string {
-	if why := rp.awaitsPromotion(h); why != "" {
-		return why
-	}
-	if log, err := rp.Engines.Log(h.Durability, h.Copy); err == nil && log.Ended() {
-		if err := log.Supersede(); err != nil {
-			return err.Error()
-		}
-	}
-	return rp.awaitsPromotion(h) // a promotion may have read the log meanwhile
-}
-
-// awaitsPromotion says why a service that EndStandby has ended may not get a new replica, or returns "".
-func (rp *Repairer) awaitsPromotion(h *hosted.Member) string {
-	c := rp.Realm.View().ClusterByID(h.Cluster)
-	if c == nil || !c.Switching || !c.Votes(h.Seat) {
-		return ""
-	}
-	if log, err := rp.Engines.Log(h.Durability, h.Copy); err != nil || !log.GaveUp() {
-		return ""
-	}
-	return fmt.Sprintf("waits for the promotion of its cluster; repeat perdure site promote %s --cluster %s, "+
-		"or undo it with perdure site switch %s --cluster %[2]s",
-		c.Active, c.Defined(), c.StandbySite)
 }
 
 // nameOfAbsent returns the name for the state of a copy that was missing when its cluster was formed again. The lossless
@@ -70,13 +41,12 @@ func (rp *Repairer) FormInSite(ctx context.Context, c *catalog.ClusterView, plan
 	next := catalog.FormAgain{Cluster: c.ID, Epoch: c.Epoch + 1, Missing: missing, Replicas: c.Replicas(), StateHash: plan.File.Hash}
 	next.Lossless = plan.Lossless && rp.Realm.View().Level >= catalog.LevelLossless
 	if from := c.Service(plan.Source); from != nil {
-		m := rescue{Cluster: c.ID, Epoch: c.Epoch, Seat: plan.Source, Doubt: true, Cut: true, Held: plan.Last}
-		saved, err := rescueCall.Ask(ctx, rp.Peers, from.ServerID, m)
-		if err == nil && saved.Damaged != "" {
-			err = errors.New(saved.Damaged)
-		}
+		saved, err := rp.askForState(ctx, c, rescue{Seat: plan.Source, Doubt: true, Cut: true, Held: plan.Last})
 		if err != nil {
-			return fmt.Errorf("the state of service %s is not saved: %w", from.Name, err)
+			return err
+		}
+		if saved.Damaged != "" {
+			return fmt.Errorf("the state of service %s is not saved: %s", from.Name, saved.Damaged)
 		}
 		next.StateHash, next.Suspended = saved.StateHash, saved.Suspended
 		if saved.File != "" {

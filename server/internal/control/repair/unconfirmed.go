@@ -1,11 +1,8 @@
 package repair
 
 import (
-	"slices"
-
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/raftlog"
-	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/control/transfer"
 	"github.com/perdure/perdure/server/service"
@@ -13,25 +10,7 @@ import (
 )
 
 // The source of a cluster that is formed again may have entries that a later leader has replaced: see
-// store.Machine.Doubt. A leader has its first entry on disk before it confirms anything. So there was no
-// later leader if all voters still have a log.
-
-// heldByMajority returns the last entry of a source's log that a majority of the voters has, or 0. Every
-// later leader had that entry, too. doubt is false if there was no later leader.
-func heldByMajority(c *catalog.ClusterView, members map[uint64]lostquorum.Member, source lostquorum.Member) (held uint64, doubt bool) {
-	var lasts []uint64
-	for _, svc := range c.Services {
-		m := members[svc.ReplicaID]
-		if doubt = doubt || m.Last == 0; m.Term == source.Term {
-			lasts = append(lasts, m.Last)
-		}
-	}
-	slices.Sort(lasts)
-	if majority := len(c.Services)/2 + 1; len(lasts) >= majority {
-		held = lasts[len(lasts)-majority]
-	}
-	return held, doubt
-}
+// store.Machine.Doubt.
 
 // doubtful returns the entries of a voter's or read replica's log that a later leader may have replaced. A
 // majority has those up to held.

@@ -9,6 +9,8 @@ import (
 	"math"
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/internal/usertext"
@@ -430,7 +432,7 @@ func (tr *Transfer) leftBehind(v *catalog.View, c *catalog.ClusterView) bool {
 		return false
 	}
 	down := tr.Peers.Down()
-	_, majority := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
+	_, majority := repairplan.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
 		site := v.SiteOf(svc.ServerName)
 		return !down[svc.ServerID] || site == nil || v.Promotions[site.Index] == v.Promotions.Number()
 	})

@@ -4,9 +4,10 @@ import (
 	"context"
 	"maps"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/peers"
-	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
 // One definition can move many stores. With a question for each, 50 stores and a site that is 40 ms away would delay
@@ -66,7 +67,7 @@ func (s *Survey) siteWithout(ctx context.Context, c *catalog.ClusterView, st *ca
 	})
 	s.copies[c.ID] = answers
 	for _, site := range []string{c.Active, c.StandbySite} {
-		_, majority := hosted.Lacking(c.In(site), func(svc *catalog.ServiceView) bool { return answers[svc.ServerID].Arrived })
+		_, majority := repairplan.Lacking(c.In(site), func(svc *catalog.ServiceView) bool { return answers[svc.ServerID].Arrived })
 		if !majority {
 			return site
 		}

@@ -9,13 +9,14 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/internal/standby"
 	"github.com/perdure/perdure/internal/usertext"
 	"github.com/perdure/perdure/realm"
 	"github.com/perdure/perdure/realm/catalog"
-	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -228,14 +229,14 @@ func (p *plan) otherSiteAnswers() bool {
 
 // standbysAnswer reports whether the other site answers with the servers of a majority of a cluster's standbys.
 func (p *plan) standbysAnswer(c *catalog.ClusterView) bool {
-	_, majority := hosted.Lacking(c.Standbys(), func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
+	_, majority := repairplan.Lacking(c.Standbys(), func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
 	return majority
 }
 
 // stranded reports whether a cluster that is active in the site has lost so much data that only a promotion helps.
 func (p *plan) stranded(c *catalog.ClusterView) bool {
 	logs := p.logs(c)
-	_, whole := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
+	_, whole := repairplan.Lacking(c.Services, func(svc *catalog.ServiceView) bool {
 		return slices.ContainsFunc(logs, func(l promotion.Log) bool { return l.Seat == svc.ReplicaID && l.Whole })
 	})
 	return !whole && !p.anyone(func(t testimony) bool { return t.elected(c.ID) }) && !p.standbysAnswer(c)

@@ -11,6 +11,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/cause"
 	"github.com/perdure/perdure/internal/eventlog"
@@ -19,7 +21,6 @@ import (
 	"github.com/perdure/perdure/server/internal/base/datadir"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/process"
-	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -158,7 +159,7 @@ func (p *plan) preview(v *catalog.View, site *catalog.SiteView, m *perdurepb.Pro
 // instead names the command that helps while a part of the other site works.
 func (p *plan) instead() string {
 	for c := range withSites(p.view) {
-		_, there := hosted.Lacking(c.Services, func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
+		_, there := repairplan.Lacking(c.Services, func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
 		if c.Active != p.site.Name && !there || c.Active == p.site.Name && c.Switching && !p.standbysAnswer(c) {
 			return fmt.Sprintf("if the servers of cluster %s there are lost, run perdure site promote %s --cluster %[1]s", c.Defined(), p.site.Name)
 		}

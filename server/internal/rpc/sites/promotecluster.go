@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/cluster/promotion"
 	"github.com/perdure/perdure/internal/cause"
@@ -16,7 +18,6 @@ import (
 	"github.com/perdure/perdure/server/fault"
 	"github.com/perdure/perdure/server/internal/base/guard"
 	"github.com/perdure/perdure/server/internal/base/process"
-	"github.com/perdure/perdure/server/internal/state/hosted"
 	"github.com/perdure/perdure/server/internal/state/realmnode"
 )
 
@@ -90,7 +91,7 @@ func (s *Sites) realmLives(ctx context.Context) bool {
 func (p *plan) checkLost(parts []*catalog.ClusterView) error {
 	other := p.view.Sites[1-p.site.Index].Name
 	for _, c := range parts {
-		_, there := hosted.Lacking(c.In(other), func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
+		_, there := repairplan.Lacking(c.In(other), func(svc *catalog.ServiceView) bool { _, ok := p.others[svc.ServerName]; return ok })
 		elected := func(t testimony) bool { return t.elected(c.ID) }
 		switch {
 		case p.settled(c):

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/server/repairplan"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/eventlog"
 	"github.com/perdure/perdure/internal/usertext"
@@ -182,10 +184,10 @@ func (s *Sites) awaitCaughtUp(ctx context.Context, clusters []*catalog.ClusterVi
 // absent says which servers a switch of a cluster lacks, or returns "" if it lacks none.
 func absent(c *catalog.ClusterView, answers hosted.Answers) string {
 	answered := func(svc *catalog.ServiceView) bool { _, ok := answers[svc.ServerID]; return ok }
-	if lacking, majority := hosted.Lacking(c.Standbys(), answered); !majority {
+	if lacking, majority := repairplan.Lacking(c.Standbys(), answered); !majority {
 		return fmt.Sprintf("cluster %s needs a majority of its services in site %s, and these servers do not answer: %s; start them, or mend the network", c.Name, c.StandbySite, serversOf(lacking))
 	}
-	if lacking, majority := hosted.Lacking(c.Services, answered); !majority && !c.Switching {
+	if lacking, majority := repairplan.Lacking(c.Services, answered); !majority && !c.Switching {
 		return fmt.Sprintf("a switch needs both sites, and these servers of cluster %s in site %s do not answer: %s; if they are lost, run perdure site promote %s --cluster %s",
 			c.Name, c.Active, serversOf(lacking), c.StandbySite, c.Defined())
 	}
@@ -205,7 +207,7 @@ func lastEntry(c *catalog.ClusterView, answers hosted.Answers) uint64 {
 
 // behind says which standbys lack an entry, or returns "" if a majority has it.
 func behind(c *catalog.ClusterView, answers hosted.Answers, entry uint64) string {
-	lacking, majority := hosted.Lacking(c.Standbys(), func(svc *catalog.ServiceView) bool {
+	lacking, majority := repairplan.Lacking(c.Standbys(), func(svc *catalog.ServiceView) bool {
 		m, _ := answers.Member(svc)
 		return m.Leader && !m.Lost && m.Last >= entry
 	})

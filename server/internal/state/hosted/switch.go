@@ -2,7 +2,6 @@ package hosted
 
 import (
 	"context"
-	"slices"
 
 	"github.com/perdure/perdure/internal/lostquorum"
 	"github.com/perdure/perdure/realm/catalog"
@@ -40,12 +39,6 @@ func (a Answers) Member(svc *catalog.ServiceView) (m lostquorum.Member, ok bool)
 		}
 	}
 	return lostquorum.Member{}, false
-}
-
-// Lacking returns the services that fail a test, and reports whether the others are a majority.
-func Lacking(services []catalog.ServiceView, passes func(*catalog.ServiceView) bool) (lacking []catalog.ServiceView, majority bool) {
-	lacking = slices.DeleteFunc(slices.Clone(services), func(svc catalog.ServiceView) bool { return passes(&svc) })
-	return lacking, 2*len(lacking) < len(services)
 }
 
 // AskSites asks the servers of both sites about some clusters, and returns the answers by cluster. It asks no server

@@ -1,4 +1,4 @@
-package repair
+package repairplan
 
 import (
 	"cmp"
@@ -38,7 +38,7 @@ func TestWeighForce(t *testing.T) {
 			m.Seat, m.Replica = seat, cmp.Or(m.Replica, seat)
 			tc.members[seat] = m
 		}
-		out, err := weighForce(clusterOf(3), tc.members, tc.missing)
+		out, err := WeighForce(clusterOf(3), tc.members, tc.missing)
 		switch {
 		case tc.refused != "":
 			if err == nil || !strings.Contains(err.Error(), tc.refused) {
@@ -61,11 +61,11 @@ func TestWeighForceWhileResizing(t *testing.T) {
 	}
 	c.Leaving = []catalog.ServiceView{{Name: "old", ServerName: "on-old", ServerID: 4, ReplicaID: 4}}
 	members := map[uint64]lostquorum.Member{1: {Seat: 1, Lost: true}, 2: {Seat: 2, Lost: true}, 3: {Seat: 3, Lost: true}}
-	if _, err := weighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "on-old") {
+	if _, err := WeighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "on-old") {
 		t.Errorf("the old service does not answer: %v", err)
 	}
 	members[4] = lostquorum.Member{Seat: 4, Replica: 4, Term: 1, Last: 9, Voters: []uint64{1, 2, 4}}
-	if _, err := weighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "server on-old has the newest messages") {
+	if _, err := WeighForce(c, members, nil); err == nil || !strings.Contains(err.Error(), "server on-old has the newest messages") {
 		t.Errorf("no server of the next epoch has the newest messages: %v", err)
 	}
 	// A service that leaves knows only the configuration before the last one.
@@ -75,7 +75,7 @@ func TestWeighForceWhileResizing(t *testing.T) {
 	}
 	delete(members, 5)
 	c.Services[2].ServerID = 4
-	if out, err := weighForce(c, members, nil); err != nil || out.GetSource() != "old" {
+	if out, err := WeighForce(c, members, nil); err != nil || out.GetSource() != "old" {
 		t.Errorf("%v: %v", out, err)
 	}
 }
@@ -99,7 +99,7 @@ func TestWeighForceWithReadReplica(t *testing.T) {
 		{"it is gone for good", map[uint64]lostquorum.Member{1: lost(1), 2: lost(2), 3: lost(3)}, []string{"reader"}, "", ""},
 		{"it does not replace a missing service", map[uint64]lostquorum.Member{1: lost(1), 4: reader}, []string{"b", "c"}, "", "only 1 of 3"},
 	} {
-		out, err := weighForce(c, tc.members, tc.missing)
+		out, err := WeighForce(c, tc.members, tc.missing)
 		switch {
 		case tc.refused != "" && (err == nil || !strings.Contains(err.Error(), tc.refused)), tc.refused == "" && err != nil:
 			t.Errorf("%s: %v", tc.name, err)
@@ -107,7 +107,7 @@ func TestWeighForceWithReadReplica(t *testing.T) {
 			t.Errorf("%s: %v", tc.name, out)
 		}
 	}
-	if o := lostquorum.Assess(seatsOf(c), map[uint64]lostquorum.Member{1: {Seat: 1}, 2: {Seat: 2}, 3: lost(3), 4: lost(4)}); o.Dead {
+	if o := Assess(c, map[uint64]lostquorum.Member{1: {Seat: 1}, 2: {Seat: 2}, 3: lost(3), 4: lost(4)}); o.Dead {
 		t.Error("a lost read replica counts as a lost vote")
 	}
 }
@@ -125,14 +125,14 @@ func TestLossWhileTheDurabilityChanges(t *testing.T) {
 		members[i+3] = lostquorum.Member{Seat: i + 3, Replica: i + 3, Lost: true}
 	}
 	members[3] = lostquorum.Member{Seat: 3, Replica: 3, Term: 2, Last: 9, Voters: []uint64{1, 2, 3}}
-	if o := lostquorum.Assess(seatsOf(c), members); !o.Dead || o.Allowed {
+	if o := Assess(c, members); !o.Dead || o.Allowed {
 		t.Errorf("two sync replicas have lost their data: %+v", o)
 	}
 	for i, m := range members {
 		m.Allowed = i <= 3 // power was lost
 		members[i] = m
 	}
-	if o := lostquorum.Assess(seatsOf(c), members); !o.Dead || !o.Allowed {
+	if o := Assess(c, members); !o.Dead || !o.Allowed {
 		t.Errorf("the new replicas never ran, and have lost nothing: %+v", o)
 	}
 }
@@ -154,17 +154,17 @@ func TestWeighForceWithSites(t *testing.T) {
 		Readers:  []catalog.ServiceView{{Name: "w", ReplicaID: 2, ServerID: 2, Reader: true, Standby: true}},
 	}
 	lost, standby := lostquorum.Member{Seat: 1, Replica: 1, Lost: true}, lostquorum.Member{Seat: 2, Replica: 9, Term: 1, Last: 5, Voters: []uint64{1}}
-	if out, err := weighForce(c, map[uint64]lostquorum.Member{1: lost, 2: standby}, nil); err != nil || out.GetSource() != "w" {
+	if out, err := WeighForce(c, map[uint64]lostquorum.Member{1: lost, 2: standby}, nil); err != nil || out.GetSource() != "w" {
 		t.Errorf("with the standby: %v, %v", out, err)
 	}
-	if _, err := weighForce(c, map[uint64]lostquorum.Member{2: standby}, []string{"e"}); err == nil || !strings.Contains(err.Error(), "perdure site promote west") {
+	if _, err := WeighForce(c, map[uint64]lostquorum.Member{2: standby}, []string{"e"}); err == nil || !strings.Contains(err.Error(), "perdure site promote west") {
 		t.Errorf("without the active site: %v", err)
 	}
-	if _, err := weighForce(c, map[uint64]lostquorum.Member{1: lost}, []string{"w"}); err == nil || !strings.Contains(err.Error(), "gone for good, perdure site promote east") {
+	if _, err := WeighForce(c, map[uint64]lostquorum.Member{1: lost}, []string{"w"}); err == nil || !strings.Contains(err.Error(), "gone for good, perdure site promote east") {
 		t.Errorf("without the standby: %v", err)
 	}
 	c.Standby = realm.StandbyAsync
-	if _, err := weighForce(c, map[uint64]lostquorum.Member{1: lost}, []string{"w"}); err != nil {
+	if _, err := WeighForce(c, map[uint64]lostquorum.Member{1: lost}, []string{"w"}); err != nil {
 		t.Errorf("without the standby, with async: %v", err)
 	}
 }

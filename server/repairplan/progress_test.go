@@ -1,4 +1,4 @@
-package repair
+package repairplan
 
 import (
 	"strings"
@@ -26,7 +26,7 @@ func TestStall(t *testing.T) {
 		{match: 100}, {match: 200, want: "do not confirm it"}, // clients continue, and the change does not
 	} {
 		now = now.Add(hosted.StallTimeout)
-		stage, awaits := resizeStage(c, &cluster.Status{
+		stage, awaits := Progress(c, &cluster.Status{
 			Seats: []cluster.Seat{{ID: 1, Replica: 1}, {ID: 2, Replica: 2, Learner: learner, Until: 100}},
 			Match: map[uint64]uint64{learner: step.match}, Heard: map[uint64]bool{learner: true}, Snapshot: map[uint64]bool{learner: step.snapshot},
 		}, now)
@@ -50,7 +50,7 @@ func TestNewServicesCopyInTurn(t *testing.T) {
 		"a lost learner, while another one copies":  {3, true, true},
 		"a lost learner, while another one is lost": {3, false, false},
 	} {
-		if err := copiesFirst(c, &cluster.Status{Seats: seats, Heard: map[uint64]bool{first: step.heard}}, nil, step.seat); (err != nil) != step.want {
+		if err := CopiesFirst(c, &cluster.Status{Seats: seats, Heard: map[uint64]bool{first: step.heard}}, nil, step.seat); (err != nil) != step.want {
 			t.Errorf("%s: %v, want to wait = %v", name, err, step.want)
 		}
 	}
