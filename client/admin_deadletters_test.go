@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/message"
@@ -53,13 +55,7 @@ func (r *letterRig) check(err error) {
 // until waits for a condition.
 func (r *letterRig) until(what string, done func() bool) {
 	r.t.Helper()
-	for !done() {
-		select {
-		case <-r.ctx.Done():
-			r.t.Fatalf("not in time: %s", what)
-		case <-time.After(20 * time.Millisecond):
-		}
-	}
+	testwait.Poll{Limit: 5 * time.Minute, Every: 20 * time.Millisecond}.Until(r.t, what, done)
 }
 
 // failed returns how many failed messages billing still has, and why.

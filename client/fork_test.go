@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/internal/testnet"
@@ -89,15 +91,9 @@ func (f *forking) publish(p *client.Publisher, prefix string, n int) (last messa
 // until calls a function until it succeeds.
 func (f *forking) until(try func() error) {
 	f.t.Helper()
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	var before error
-	for err := try(); err != nil; before, err = err, try() {
-		select {
-		case <-tick.C:
-		case <-f.ctx.Done():
-			f.t.Fatal(errors.Join(before, err))
-		}
+	poll := testwait.Poll{Limit: time.Hour, Every: 10 * time.Millisecond}
+	if err := poll.For(f.ctx, func(context.Context) error { return try() }); err != nil {
+		f.t.Fatal(err)
 	}
 }
 

@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/cluster"
 	"github.com/perdure/perdure/cluster/clustertest"
 )
@@ -36,14 +38,10 @@ func (c *trio) read(i int) {
 
 func (c *trio) until(what string, ok func() bool) {
 	c.t.Helper()
-	for range 1000 {
-		if ok() {
-			return
-		}
-		time.Sleep(20 * time.Millisecond)
+	testwait.Poll{Limit: 20 * time.Second, Every: 20 * time.Millisecond}.Until(c.t, what, func() bool {
 		synctest.Wait()
-	}
-	c.t.Fatalf("%s: not after 20 s", what)
+		return ok()
+	})
 }
 
 // Read replicas get all data and never a vote. The group works without them, and does not wait

@@ -12,6 +12,9 @@ import (
 	"sync"
 	"time"
 
+	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/internal/testwait"
+
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"
 )
@@ -22,10 +25,10 @@ const (
 	patience = time.Minute
 	// closePatience is how long a client may wait for confirmations when its test ends.
 	closePatience = 5 * time.Second
-	// lookAgain is the interval for polling servers about changes that they do not
-	// announce.
-	lookAgain = 2 * time.Millisecond
 )
+
+// poll asks servers about changes that they do not announce.
+var poll = testwait.Poll{Limit: patience, Every: 2 * time.Millisecond}
 
 // TB is what is needed of a [testing.TB]. An [Example] is one, too.
 type TB interface {
@@ -105,19 +108,19 @@ func StartCluster(t TB, servers int, opts ...Option) *Cluster {
 	dir := directory(t, o.onDisk) // before Cleanup: it is to be removed after the servers ended
 	c := &Cluster{t: t, network: newNetwork(o.memory), subscriptions: map[string]*client.Subscription{}}
 	t.Cleanup(c.end)
-	var core []string
+	var all []*testrig.Node
 	for i := range servers {
-		name := fmt.Sprintf("s%d", i+1)
+		name := testrig.Name(i)
 		m, err := newMember(name, filepath.Join(dir, name), c.network, o)
 		if err != nil {
 			t.Fatalf("perduretest: %v", err)
 		}
 		c.members = append(c.members, m)
-		core = append(core, name+"="+m.config.ListenPeer)
+		all = append(all, m.rig)
 	}
+	testrig.Found(all, servers)
 	// Start the first server last: it founds the realm as soon as it finds the others.
 	for _, m := range slices.Backward(c.members) {
-		m.config.Core = strings.Join(core, ",")
 		if err := m.start(); err != nil {
 			t.Fatalf("perduretest: start %s: %v", m.name, err)
 		}
@@ -209,7 +212,7 @@ func (c *Cluster) end() {
 func (c *Cluster) Addresses() string {
 	list := make([]string, len(c.members))
 	for i, m := range c.members {
-		list[i] = m.config.ListenClient
+		list[i] = m.rig.Config.ListenClient
 	}
 	return strings.Join(list, ",")
 }
@@ -220,10 +223,10 @@ func (c *Cluster) URLs() []string {
 	c.t.Helper()
 	list := make([]string, len(c.members))
 	for i, m := range c.members {
-		if m.config.ListenHTTP == "" {
+		if m.rig.Config.ListenHTTP == "" {
 			c.t.Fatalf("perduretest: the servers have no data API; start them with the option HTTP")
 		}
-		list[i] = "http://" + m.config.ListenHTTP
+		list[i] = "http://" + m.rig.Config.ListenHTTP
 	}
 	return list
 }
@@ -234,7 +237,7 @@ func (c *Cluster) AMQPAddresses() []string {
 	c.t.Helper()
 	list := make([]string, len(c.members))
 	for i, m := range c.members {
-		if list[i] = m.config.ListenAMQP; list[i] == "" {
+		if list[i] = m.rig.Config.ListenAMQP; list[i] == "" {
 			c.t.Fatalf("perduretest: the servers do not serve AMQP; start them with the option AMQP")
 		}
 	}
@@ -344,20 +347,17 @@ func (c *Cluster) find(name string) *member {
 // that kills a server could leave its client without a way to the others.
 func (c *Cluster) awaitAddresses(ctx context.Context) {
 	c.t.Helper()
-	tick := time.NewTicker(lookAgain)
-	defer tick.Stop()
 	for _, m := range c.members {
-		for {
+		err := poll.For(ctx, func(ctx context.Context) error {
 			status, err := m.running().Status(ctx, &perdurepb.StatusRequest{})
 			known := status.GetServers()
 			if len(known) == len(c.members) && !slices.ContainsFunc(known, func(s *perdurepb.ServerStatus) bool { return s.GetClient() == "" }) {
-				break
+				return nil
 			}
-			select {
-			case <-ctx.Done():
-				c.t.Fatalf("perduretest: server %s does not know all servers after %v: %v, %v", m.name, patience, known, err)
-			case <-tick.C:
-			}
+			return errors.Join(fmt.Errorf("it knows %v", known), err)
+		})
+		if err != nil {
+			c.t.Fatalf("perduretest: server %s does not know all servers after %v: %v", m.name, patience, err)
 		}
 	}
 }
@@ -368,26 +368,23 @@ func (c *Cluster) Leader() string {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
 	defer cancel()
-	tick := time.NewTicker(lookAgain)
-	defer tick.Stop()
-	for {
+	leader := ""
+	poll.Until(c.t, "perduretest: a server leads", func() bool {
 		possible := false
 		for _, m := range c.members {
 			leads, can := c.leads(ctx, m)
 			if leads {
-				return m.name
+				leader = m.name
+				return true
 			}
 			possible = possible || can
 		}
 		if !possible {
 			c.t.Fatalf("perduretest: nobody can lead: no server that runs reaches a majority; call Restart or Heal first")
 		}
-		select {
-		case <-ctx.Done():
-			c.t.Fatalf("perduretest: nobody leads after %v", patience)
-		case <-tick.C:
-		}
-	}
+		return false
+	})
+	return leader
 }
 
 // leads reports whether a server leads the first cluster, and whether it could lead: it

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.uber.org/goleak"
 
@@ -186,16 +188,7 @@ func ready(t testing.TB, n *node, server uint64) {
 // until asks again and again, as quickly as a ticker lets it.
 func until(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.After(patience)
-	tick := time.NewTicker(time.Millisecond)
-	defer tick.Stop()
-	for !ok() {
-		select {
-		case <-tick.C:
-		case <-deadline:
-			t.Fatalf("waited %s for %s", patience, what)
-		}
-	}
+	testwait.Poll{Limit: patience, Every: time.Millisecond}.Until(t, what, ok)
 }
 
 // heartbeat is a control message of a group.

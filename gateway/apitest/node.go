@@ -2,7 +2,6 @@ package apitest
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -13,6 +12,9 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/internal/testwait"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"
@@ -33,22 +35,13 @@ func Must[T any](v T, err error) T {
 // Eventually waits until a condition holds.
 func Eventually(t *testing.T, what string, holds func() bool) {
 	t.Helper()
-	tick, end := time.NewTicker(10*time.Millisecond), time.After(Patience)
-	defer tick.Stop()
-	for !holds() {
-		select {
-		case <-tick.C:
-		case <-end:
-			t.Fatalf("still waiting until %s", what)
-		}
-	}
+	testwait.Poll{Limit: Patience, Every: 10 * time.Millisecond}.Until(t, what, holds)
 }
 
 // Node is a server.
 type Node struct {
-	*server.Server
-	T      *testing.T
-	Config server.Config
+	*testrig.Node
+	T *testing.T
 	// Served has the names of the routes that a visitor has used with success.
 	Served sync.Map
 	// Log, if it is set before Open, gets the log of the server.
@@ -85,19 +78,30 @@ func OnSockets(t *testing.T, count int) []*Node { return prepare(t, count, nil) 
 
 func prepare(t *testing.T, count int, network *testnet.Network) []*Node {
 	nodes, listeners := make([]*Node, count), map[string]net.Listener{}
-	var core []string
+	var all []*testrig.Node
 	for i := range nodes {
-		n := &Node{T: t, Config: server.Config{Name: fmt.Sprint("s", i+1), Data: t.TempDir()}, network: network, listeners: listeners}
+		n := &Node{T: t, network: network, listeners: listeners}
 		if network != nil {
-			n.host, n.own = new(network.Host("test")), new(network.Host(n.Config.Name))
+			n.host, n.own = new(network.Host("test")), new(network.Host(testrig.Name(i)))
 		}
-		n.Config.ListenClient, n.Config.ListenPeer, n.Config.ListenOps = n.Reserve(), n.Reserve(), n.Reserve()
-		nodes[i], core = n, append(core, n.Config.Name+"="+n.Config.ListenPeer)
+		n.Node = testrig.New(testrig.Name(i), t.TempDir(), reserved{n}, n.Reserve)
+		n.Config.Data = filepath.Dir(n.Config.Data) // it exists before the start
+		nodes[i], all = n, append(all, n.Node)
 	}
-	for _, n := range nodes {
-		n.Config.Core = strings.Join(core, ",")
-	}
+	testrig.Found(all, count)
 	return nodes
+}
+
+// reserved is the host of a node, whose listeners are open before it starts.
+type reserved struct{ n *Node }
+
+func (r reserved) Listen(address string) (net.Listener, error) { return r.n.listeners[address], nil }
+
+func (r reserved) Dial(ctx context.Context, address string) (net.Conn, error) {
+	if r.n.own == nil {
+		return r.n.Dial(ctx, address)
+	}
+	return r.n.own.Dial(ctx, address)
 }
 
 // Listen opens a listener on the network of the server.
@@ -139,11 +143,9 @@ func (n *Node) Logger() *slog.Logger {
 
 // Open starts the server with the APIs that a network names. The end of the test kills it.
 func (n *Node) Open(apis server.Network) {
-	apis.Listen, apis.Dial = func(address string) (net.Listener, error) { return n.listeners[address], nil }, n.Dial
-	if n.own != nil {
-		apis.Dial = n.own.Dial
+	if err := n.Start(server.OpenOn, apis, n.Logger()); err != nil {
+		n.T.Fatal(err)
 	}
-	n.Server = Must(server.OpenOn(n.T.Context(), apis, n.Config, n.Logger()))
 	n.T.Cleanup(n.Kill)
 }
 
@@ -155,9 +157,7 @@ func (n *Node) AwaitReady() {
 
 // Kill stops the server without a handover.
 func (n *Node) Kill() {
-	now, cancel := context.WithCancel(context.Background())
-	cancel()
-	if err := n.Close(now); err != nil {
+	if err := n.Node.Kill(); err != nil {
 		n.T.Error(err)
 	}
 }

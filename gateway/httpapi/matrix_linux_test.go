@@ -26,6 +26,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testrig"
+
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
@@ -99,7 +101,9 @@ func TestMatrixServer(t *testing.T) {
 	}, logger))
 	must(fmt.Fprintln(os.Stdout, s.ClientAddr(), s.OpsAddr()))
 	must(io.Copy(io.Discard, os.Stdin))
-	(&apitest.Node{Server: s, T: t}).Kill()
+	if err := (&testrig.Node{Server: s}).Kill(); err != nil {
+		t.Error(err)
+	}
 }
 
 type twoMachines struct{ net.Listener }

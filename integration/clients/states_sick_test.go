@@ -147,7 +147,7 @@ func (w *virtualWorld) hang(what faulty.Hang) { w.trouble[0].hang.Store(int32(wh
 
 func (w *virtualWorld) cut(from ...int) {
 	for _, i := range from {
-		w.network.Set(testnet.Between(w.configs[0].Name, w.configs[i].Name), testnet.Link{Silent: true})
+		w.network.Set(testnet.Between(w.servers[0].Config.Name, w.servers[i].Config.Name), testnet.Link{Silent: true})
 	}
 }
 

@@ -34,7 +34,9 @@ func (w *virtualWorld) newShift(p *pipeline) *shift {
 	return &shift{pipeline: p, world: w, host: fmt.Sprint("worker-", w.shifts), alive: w.t.Context()}
 }
 
-func (s *shift) server() *server.Config { return &s.world.configs[s.failures%len(s.world.configs)] }
+func (s *shift) server() *server.Config {
+	return &s.world.servers[s.failures%len(s.world.servers)].Config
+}
 
 func (s *shift) withClient(work func(*client.Client) error) error {
 	c, err := s.world.connectFrom(s.wanted, s.host)

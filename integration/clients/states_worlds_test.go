@@ -16,10 +16,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/internal/testrig/whole"
+
 	"github.com/cockroachdb/pebble/v2/vfs"
 
 	"github.com/perdure/perdure/client"
-	"github.com/perdure/perdure/embedded"
 	"github.com/perdure/perdure/integration/faulty"
 	"github.com/perdure/perdure/integration/harness"
 	"github.com/perdure/perdure/internal/testnet"
@@ -62,33 +64,25 @@ type virtualWorld struct {
 	t       *testing.T
 	network *testnet.Network
 	disks   *fillable
-	configs []server.Config
-	servers []*server.Server
+	servers []*testrig.Node
 	shifts  int
 	trouble []diskTrouble // of each server
 	mayHang bool          // then the world is in no bubble
 }
 
 func newVirtualWorld(t *testing.T, disks *fillable, memoryLimit string, mayHang bool, size int) *virtualWorld {
-	w := &virtualWorld{
-		t: t, network: testnet.New(), disks: disks, mayHang: mayHang,
-		configs: make([]server.Config, size), servers: make([]*server.Server, size), trouble: make([]diskTrouble, size),
-	}
-	var core []string
-	for i := range w.configs {
-		free, name := w.network.FreeAddress, fmt.Sprint("s", i+1)
-		w.configs[i] = server.Config{
-			Name: name, Data: t.TempDir(), ListenClient: free(), ListenPeer: free(), ListenOps: free(), ListenHTTP: free(), ListenAMQP: free(),
-			ListenAMQPAPI: free(), MemoryLimit: memoryLimit,
-		}
-		core = append(core, name+"="+w.configs[i].ListenPeer)
-	}
-	for i := range w.configs {
-		w.configs[i].Core = strings.Join(core, ",")
+	w := &virtualWorld{t: t, network: testnet.New(), disks: disks, mayHang: mayHang, trouble: make([]diskTrouble, size)}
+	free := w.network.FreeAddress
+	for i := range size {
+		s := testrig.New(testrig.Name(i), "", w.network.Host(testrig.Name(i)), free)
+		c := &s.Config
+		c.Data, c.ListenHTTP, c.ListenAMQP, c.ListenAMQPAPI, c.MemoryLimit = t.TempDir(), free(), free(), free(), memoryLimit
+		w.servers = append(w.servers, s)
 		if mayHang {
-			disks.hung.Store(w.configs[i].Data, &w.trouble[i])
+			disks.hung.Store(c.Data, &w.trouble[i])
 		}
 	}
+	testrig.Found(w.servers, size)
 	all := []int{0, 1, 2}[:size]
 	t.Cleanup(func() { w.kill(all...) })
 	w.start(all...)
@@ -105,8 +99,8 @@ func (w *virtualWorld) times() worldTimes {
 
 func (w *virtualWorld) connectFrom(ctx context.Context, host string) (*client.Client, error) {
 	var addresses []string
-	for i := range w.configs {
-		addresses = append(addresses, w.configs[i].ListenClient)
+	for i := range w.servers {
+		addresses = append(addresses, w.servers[i].Config.ListenClient)
 	}
 	return client.Connect(ctx, strings.Join(addresses, ","), client.WithDialer(w.network.Host(host).Dial))
 }
@@ -122,10 +116,7 @@ func (w *virtualWorld) connect() *client.Client {
 func (w *virtualWorld) start(servers ...int) {
 	log := slog.New(slog.NewTextHandler(w.t.Output(), &slog.HandlerOptions{Level: slog.LevelError}))
 	for _, i := range servers {
-		host := w.network.Host(w.configs[i].Name)
-		s, err := embedded.Open(w.t.Context(), w.configs[i], embedded.Options{Logger: log, Listen: host.Listen, Dial: host.Dial})
-		must(w.t, err)
-		w.servers[i] = s
+		must(w.t, w.servers[i].Start(whole.Open, server.Network{}, log))
 	}
 	harness.Await(w.t, patience, "the servers", func(context.Context) error {
 		if slices.ContainsFunc(servers, func(i int) bool { return !w.servers[i].Ready() }) {
@@ -140,8 +131,8 @@ func (w *virtualWorld) stop(i int) { w.closeWithin(i, 15*time.Second) }
 func (w *virtualWorld) closeWithin(i int, limit time.Duration) {
 	ctx, cancel := context.WithTimeout(context.Background(), limit)
 	defer cancel()
-	if s := w.servers[i]; s != nil {
-		w.servers[i] = nil
+	if s := w.servers[i].Server; s != nil {
+		w.servers[i].Server = nil
 		must(w.t, s.Close(ctx))
 	}
 }
@@ -150,7 +141,7 @@ func (w *virtualWorld) closeWithin(i int, limit time.Duration) {
 func (w *virtualWorld) kill(servers ...int) {
 	set := func(link testnet.Link) {
 		for _, i := range servers {
-			w.network.Set(testnet.Around(w.configs[i].Name), link)
+			w.network.Set(testnet.Around(w.servers[i].Config.Name), link)
 		}
 	}
 	set(testnet.Link{Silent: true})
@@ -162,8 +153,8 @@ func (w *virtualWorld) kill(servers ...int) {
 }
 
 func (w *virtualWorld) fill(full bool) {
-	for i := range w.configs {
-		w.disks.full.Store(w.configs[i].Data, full)
+	for i := range w.servers {
+		w.disks.full.Store(w.servers[i].Config.Data, full)
 	}
 }
 

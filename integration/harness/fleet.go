@@ -15,6 +15,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/client"
 )
 
@@ -296,23 +298,7 @@ func Await(t testing.TB, limit time.Duration, what string, check func(context.Co
 // await calls check until it returns nil. If that takes too long, await returns the last
 // error. A check may ask all servers, so the pauses grow with the wait.
 func await(limit time.Duration, check func(context.Context) error) error {
-	ctx, cancel := context.WithTimeout(context.Background(), limit)
-	defer cancel()
-	var last error
-	for began := time.Now(); ; {
-		err := check(ctx)
-		if err == nil {
-			return nil
-		}
-		if ctx.Err() == nil || last == nil {
-			last = err // keep the real error, not the one that the time is over
-		}
-		select {
-		case <-ctx.Done():
-			return last
-		case <-time.After(min(20*time.Millisecond+time.Since(began)/8, 100*time.Millisecond)):
-		}
-	}
+	return testwait.Poll{Limit: limit, Every: 20 * time.Millisecond, Most: 100 * time.Millisecond}.For(context.Background(), check)
 }
 
 // Pause waits for the length of a fault. Do not use it to guess how long something takes.

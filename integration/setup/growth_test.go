@@ -19,10 +19,10 @@ func TestAGrowthNeedsAttentionUntilItsLastStep(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		ctx, r := t.Context(), newRig(t, 5)
-		all := strings.Split(r.configs[0].Core, ",")
+		all := strings.Split(r.servers[0].Config.Core, ",")
 		run := func(from, to int) {
 			for i := from; i < to; i++ {
-				r.configs[i].Core, r.configs[i].SetupDefinitions = strings.Join(all[:to], ","), ""
+				r.servers[i].Config.Core, r.servers[i].Config.SetupDefinitions = strings.Join(all[:to], ","), ""
 				check(r.open(i))
 			}
 			for _, s := range r.servers[from:to] {

@@ -15,7 +15,7 @@ func TestEachLaterStartSaysThatItIgnoresTheSetup(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		r.configs[0].SetupDefinitions = ""
+		r.servers[0].Config.SetupDefinitions = ""
 		logOfRun := func() string {
 			log := must(os.Create(filepath.Join(t.TempDir(), "log")))
 			r.log = log
@@ -32,7 +32,7 @@ func TestEachLaterStartSaysThatItIgnoresTheSetup(t *testing.T) {
 				t.Errorf("a later start has logged:\n%s", log)
 			}
 		}
-		r.configs[0].SetupUser, r.configs[0].SetupPasswordFile = "", ""
+		r.servers[0].Config.SetupUser, r.servers[0].Config.SetupPasswordFile = "", ""
 		if log := logOfRun(); strings.Contains(log, line) {
 			t.Errorf("a start without settings has logged:\n%s", log)
 		}

@@ -27,8 +27,8 @@ func TestRestoreKeepsADeletedPasswordOnlyForItsLogin(t *testing.T) {
 		ctx, authority := t.Context(), apitest.NewAuthority(t)
 		start := func(login ...client.Option) *client.Client {
 			r := newRig(t, 1)
-			r.configs[0].SetupDefinitions = ""
-			authority.Secure(&r.configs[0])
+			r.servers[0].Config.SetupDefinitions = ""
+			authority.Secure(&r.servers[0].Config)
 			return r.start().connect(0, append(login, client.WithTLS(authority.Trusted(authority.Issue("admin"))))...)
 		}
 		lost := start()
@@ -51,8 +51,8 @@ func TestRefusedRestoreSaysHowToContinue(t *testing.T) {
 		ctx := t.Context()
 		start := func(security string) *client.Client {
 			r := newRig(t, 1)
-			r.configs[0].SetupDefinitions = ""
-			r.configs[0].SetupRealm = file(t, "realm: shop\nclusters: [{name: a, stores: [{name: one}]}, {name: b, stores: [{name: two}]}]\n"+security)
+			r.servers[0].Config.SetupDefinitions = ""
+			r.servers[0].Config.SetupRealm = file(t, "realm: shop\nclusters: [{name: a, stores: [{name: one}]}, {name: b, stores: [{name: two}]}]\n"+security)
 			return r.start().connect(0, asAdmin(firstPassword))
 		}
 		b := backUp(t, start(""))

@@ -17,11 +17,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/internal/testrig/whole"
+	"github.com/perdure/perdure/internal/testwait"
+
 	amqp "github.com/rabbitmq/amqp091-go"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
-	"github.com/perdure/perdure/embedded"
 	"github.com/perdure/perdure/gateway/amqp/amqptool"
 	"github.com/perdure/perdure/internal/testnet"
 	"github.com/perdure/perdure/realm"
@@ -95,56 +98,42 @@ func channel(t *testing.T, socket net.Conn) *amqp.Channel {
 // await asks often, so that it notices a state that lasts only for a moment.
 func await(t *testing.T, what string, met func() bool) {
 	t.Helper()
-	tick, late := time.Tick(5*time.Millisecond), time.After(2*time.Minute)
-	for !met() {
-		select {
-		case <-tick:
-		case <-late:
-			t.Fatalf("waited in vain for %s", what)
-		}
-	}
+	testwait.Poll{Limit: 2 * time.Minute, Every: 5 * time.Millisecond}.Until(t, what, met)
 }
 
 // rig has servers in virtual time.
 type rig struct {
 	t       *testing.T
 	network *testnet.Network
-	configs []server.Config
-	servers []*server.Server
+	servers []*testrig.Node
 	log     io.Writer // of the servers that start next
 }
 
 // newRig prepares n servers with a first user and RabbitMQ's definitions.
 func newRig(t *testing.T, n int) *rig {
-	r := &rig{t: t, network: testnet.New(), servers: make([]*server.Server, n), log: t.Output()}
+	r := &rig{t: t, network: testnet.New(), log: t.Output()}
 	free := r.network.FreeAddress
-	var core []string
 	for i := range n {
-		c := server.Config{
-			Name: fmt.Sprint("s", i+1), Data: t.TempDir(), ListenClient: free(), ListenPeer: free(), ListenOps: free(), ListenHTTP: free(), ListenAMQP: free(),
-			ListenAMQPAPI: free(), SetupUser: "admin", SetupPasswordFile: file(t, firstPassword+"\r\n"), SetupDefinitions: brokerFile(t),
-		}
-		r.configs, core = append(r.configs, c), append(core, c.Name+"="+c.ListenPeer)
+		s := testrig.New(testrig.Name(i), "", r.network.Host(testrig.Name(i)), free)
+		c := &s.Config
+		c.Data, c.ListenHTTP, c.ListenAMQP, c.ListenAMQPAPI = t.TempDir(), free(), free(), free()
+		c.SetupUser, c.SetupPasswordFile, c.SetupDefinitions = "admin", file(t, firstPassword+"\r\n"), brokerFile(t)
+		r.servers = append(r.servers, s)
 	}
-	for i := range r.configs {
-		r.configs[i].Core = strings.Join(core, ",")
-	}
+	testrig.Found(r.servers, n)
 	return r
 }
 
 func (r *rig) open(i int) error {
-	host := r.network.Host(r.configs[i].Name)
-	log := slog.New(slog.NewTextHandler(r.log, nil))
-	s, err := embedded.Open(r.t.Context(), r.configs[i], embedded.Options{Logger: log, Listen: host.Listen, Dial: host.Dial})
-	if err == nil {
-		r.servers[i] = s
+	err := r.servers[i].Start(whole.Open, server.Network{}, slog.New(slog.NewTextHandler(r.log, nil)))
+	if s := r.servers[i].Server; err == nil {
 		r.t.Cleanup(func() { check(s.Close(context.Background())) })
 	}
 	return err
 }
 
 func (r *rig) openAll() {
-	for i := range r.configs {
+	for i := range r.servers {
 		check(r.open(i))
 	}
 }
@@ -158,11 +147,11 @@ func (r *rig) start() *rig {
 }
 
 func (r *rig) connect(i int, options ...client.Option) *client.Client {
-	return connect(r.t, r.configs[i].ListenClient, append([]client.Option{client.WithDialer(r.network.Host("test").Dial), client.WithRetry(time.Minute)}, options...)...)
+	return connect(r.t, r.servers[i].Config.ListenClient, append([]client.Option{client.WithDialer(r.network.Host("test").Dial), client.WithRetry(time.Minute)}, options...)...)
 }
 
 func (r *rig) deleteQueue(i int) {
-	must(channel(r.t, must(r.network.Host("test").Dial(r.t.Context(), r.configs[i].ListenAMQP))).QueueDelete("q0", false, false, false))
+	must(channel(r.t, must(r.network.Host("test").Dial(r.t.Context(), r.servers[i].Config.ListenAMQP))).QueueDelete("q0", false, false, false))
 }
 
 // browser returns a client at an IP address, for which every name leads to one listener.

@@ -46,9 +46,9 @@ func TestMistakesEndTheServerBeforeItHasData(t *testing.T) {
 			"--listen-amqp":       func(c *server.Config) { c.ListenAMQP = "" },
 		} {
 			r := newRig(t, 1)
-			change(&r.configs[0])
+			change(&r.servers[0].Config)
 			expect(t, r.open(0), want)
-			if left := must(os.ReadDir(r.configs[0].Data)); len(left) > 0 {
+			if left := must(os.ReadDir(r.servers[0].Config.Data)); len(left) > 0 {
 				t.Errorf("%s: the server has written %v", want, left)
 			}
 		}
@@ -59,7 +59,7 @@ func TestEveryPortIsClosedUntilTheSetupSucceeds(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		c := &r.configs[0]
+		c := &r.servers[0].Config
 		c.SetupRealm = file(t, "realm: shop") // the virtual hosts have no cluster
 		r.openAll()
 		<-time.After(time.Minute)
@@ -86,10 +86,10 @@ func TestOthersCompleteTheImportAndALateServerUndoesNothing(t *testing.T) {
 				r, other := newRig(t, 3), (late+1)%3
 				r.openAll()
 				await(t, "the import", func() bool {
-					why := answer(r.browser("127.0.0.1", r.configs[other].ListenOps).Get("http://localhost/readyz"))
+					why := answer(r.browser("127.0.0.1", r.servers[other].Config.ListenOps).Get("http://localhost/readyz"))
 					return strings.Contains(why, "not imported") && !strings.Contains(why, "service ")
 				})
-				r.network.Set(testnet.Around(r.configs[late].Name), testnet.Link{Silent: true})
+				r.network.Set(testnet.Around(r.servers[late].Config.Name), testnet.Link{Silent: true})
 				await(t, "the other servers", r.servers[other].Ready)
 				c := r.connect(other, asAdmin(firstPassword))
 				expectQueues(t, c, queues)
@@ -112,8 +112,8 @@ func TestRestartedAndEmptyServersKeepLaterChanges(t *testing.T) {
 		for _, s := range r.servers {
 			check(s.Close(t.Context()))
 		}
-		check(os.Remove(r.configs[0].SetupPasswordFile))
-		r.configs[1].Data = t.TempDir()
+		check(os.Remove(r.servers[0].Config.SetupPasswordFile))
+		r.servers[1].Config.Data = t.TempDir()
 		r.start()
 		<-time.After(15 * time.Second) // every server has had its turn
 		expectQueues(t, r.connect(1, asAdmin(laterPassword)), queues-1)
@@ -124,7 +124,7 @@ func TestRestoreReplacesOnlyAnUnusedSetup(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		ctx, dir, lost := t.Context(), filepath.Join(t.TempDir(), "backup"), newRig(t, 1)
-		lost.configs[0].SetupRealm = file(t, "realm: shop\nclusters: [{name: main, stores: [{name: orders, endpoint: true, durables: [{name: d, type: shared}]}]}]")
+		lost.servers[0].Config.SetupRealm = file(t, "realm: shop\nclusters: [{name: main, stores: [{name: orders, endpoint: true, durables: [{name: d, type: shared}]}]}]")
 		c := lost.start().connect(0, asAdmin(firstPassword))
 		lost.deleteQueue(0)
 		must(c.Tx().Publish("orders", &message.Message{Body: []byte("one pizza")}).Commit(ctx))
@@ -138,7 +138,7 @@ func TestRestoreReplacesOnlyAnUnusedSetup(t *testing.T) {
 
 		for _, password := range []string{firstPassword, laterPassword} {
 			r := newRig(t, 1)
-			r.configs[0].SetupPasswordFile = file(t, password)
+			r.servers[0].Config.SetupPasswordFile = file(t, password)
 			err := restore(r.start(), password)
 			if password != firstPassword {
 				expect(t, err, "repeat the restore")
@@ -161,7 +161,7 @@ func TestListedNetworksLogInAtEveryPortUnderAnyName(t *testing.T) {
 		const listed, other = "192.0.2.9", "192.0.2.99"
 		for _, certificate := range []bool{false, true} {
 			r := newRig(t, 1)
-			c := &r.configs[0]
+			c := &r.servers[0].Config
 			c.PlainLogins, c.SetupDefinitions, c.SetupPasswordFile = "192.0.2.0/28", "", file(t, "password")
 			if certificate {
 				apitest.NewAuthority(t).Secure(c)
@@ -197,7 +197,7 @@ func TestOpenServerChecksHostNamesAndNeedsItsWordAgain(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		c := &r.configs[0]
+		c := &r.servers[0].Config
 		c.SetupUser, c.SetupPasswordFile, c.SetupOpen, c.PlainLogins = "", "", true, "192.0.2.0/28"
 		expectQueues(t, r.start().connect(0), queues)
 		for _, listener := range []string{c.ListenOps, c.ListenHTTP, c.ListenAMQPAPI} {
@@ -215,7 +215,7 @@ func TestOpenServerChecksHostNamesAndNeedsItsWordAgain(t *testing.T) {
 
 // standAlone gives the first server the settings of the manual's container.
 func (r *rig) standAlone() error {
-	c, flags := &r.configs[0], pflag.NewFlagSet("server", pflag.ContinueOnError)
+	c, flags := &r.servers[0].Config, pflag.NewFlagSet("server", pflag.ContinueOnError)
 	server.Flags(flags)
 	check(flags.Parse([]string{
 		"--standalone", "--data", c.Data, "--setup-user", "admin", "--setup-password", firstPassword, "--plain-logins", "192.0.2.0/28",
@@ -234,12 +234,12 @@ func TestStandaloneServerHasNoPeerPortAndSendsClientsNowhere(t *testing.T) {
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 1)
 		check(r.standAlone())
-		r.configs[0].SetupDefinitions = brokerFile(t)
+		r.servers[0].Config.SetupDefinitions = brokerFile(t)
 		host := r.start().network.Host("test")
-		_, err := host.Dial(t.Context(), r.configs[0].ListenPeer)
+		_, err := host.Dial(t.Context(), r.servers[0].Config.ListenPeer)
 		expect(t, err, "refused")
 		c := r.connect(0, asAdmin(firstPassword), client.WithDialer(func(ctx context.Context, address string) (net.Conn, error) {
-			if address != r.configs[0].ListenClient && !strings.HasSuffix(address, ":0") {
+			if address != r.servers[0].Config.ListenClient && !strings.HasSuffix(address, ":0") {
 				t.Errorf("the client would send its password to %s", address)
 			}
 			return host.Dial(ctx, address)
@@ -257,10 +257,10 @@ func TestRestoreDeletesNoConfirmedMessage(t *testing.T) {
 		ctx, dir := t.Context(), filepath.Join(t.TempDir(), "backup")
 		start := func() (*server.Server, *client.Client) {
 			r := newRig(t, 1)
-			c := &r.configs[0]
+			c := &r.servers[0].Config
 			c.SetupUser, c.SetupPasswordFile, c.SetupDefinitions, c.SetupOpen = "", "", "", true
 			c.SetupRealm = file(t, "realm: shop\nclusters: [{name: main, stores: [{name: orders, endpoint: true, durables: [{name: d, type: shared}]}]}]")
-			return r.start().servers[0], r.connect(0)
+			return r.start().servers[0].Server, r.connect(0)
 		}
 		_, lost := start()
 		must(backup.Create(ctx, lost, dir))
@@ -291,10 +291,10 @@ func TestFirstUserMayBeTheOnlyOneWhoChangesTheRealm(t *testing.T) {
 			"realm: shop # ours\r\nsecurity: {roles: [{name: app, allow: [{may: [read-realm]}]}]}\r\n",
 		} {
 			r, nobody := newRig(t, 1), newRig(t, 1)
-			c := &nobody.configs[0]
+			c := &nobody.servers[0].Config
 			c.SetupRealm, c.SetupUser, c.SetupPasswordFile = file(t, text), "", ""
 			expect(t, nobody.open(0), "nobody could change the realm")
-			r.configs[0].SetupRealm, r.configs[0].SetupDefinitions = c.SetupRealm, ""
+			r.servers[0].Config.SetupRealm, r.servers[0].Config.SetupDefinitions = c.SetupRealm, ""
 			stored := must(admin.New(r.start().connect(0, asAdmin(firstPassword))).GetRealm(t.Context(), 0))
 			for _, want := range []string{"# ours", "app", "write-realm"} {
 				expect(t, string(stored.Document), want)

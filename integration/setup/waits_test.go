@@ -38,9 +38,9 @@ func (r *rig) refusesPrograms() {
 			}
 		}
 	}
-	browser := r.browser("127.0.0.1", r.configs[0].ListenHTTP)
+	browser := r.browser("127.0.0.1", r.servers[0].Config.ListenHTTP)
 	expect(r.t, answer(browser.Post("http://localhost/v1/endpoints/default/messages", "application/json", strings.NewReader("{}"))), "503")
-	socket := must(r.network.Host("test").Dial(r.t.Context(), r.configs[0].ListenAMQP))
+	socket := must(r.network.Host("test").Dial(r.t.Context(), r.servers[0].Config.ListenAMQP))
 	defer socket.Close()
 	_, err := amqp.Open(socket, amqp.Config{SASL: []amqp.Authentication{&amqp.PlainAuth{Username: "shop"}}, Vhost: "/", Locale: "en_US"})
 	expect(r.t, err, "(320)")
@@ -62,11 +62,11 @@ func TestASetupThatFindsBackupsServesNoProgram(t *testing.T) {
 		ctx, series, lost := t.Context(), t.TempDir(), newRig(t, 1)
 		must(must(backups.Open(series, nil)).Add(ctx, lost.start().connect(0, asAdmin(firstPassword)), 1))
 		r := newRig(t, 1)
-		r.configs[0].BackupTo = series
+		r.servers[0].Config.BackupTo = series
 		r.start().refusesPrograms()
 
 		check(r.servers[0].Close(ctx))
-		r.configs[0].BackupTo = ""
+		r.servers[0].Config.BackupTo = ""
 		r.start().refusesPrograms()
 		c := r.connect(0, asAdmin(firstPassword))
 		definition := must(realm.Parse("the realm", must(admin.New(c).GetRealm(ctx, 0)).Document))
@@ -81,7 +81,7 @@ func TestAPlaceThatCannotBeReadDoesNotStopTheSetup(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		r := newRig(t, 1)
-		r.configs[0].BackupTo = file(t, "no directory")
+		r.servers[0].Config.BackupTo = file(t, "no directory")
 		must(r.start().connect(0, asAdmin(firstPassword)).Publish(t.Context(), "default", &message.Message{}))
 	})
 }
@@ -91,8 +91,8 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 	t.Parallel()
 	testnet.Bubble(t, func(t *testing.T) {
 		ctx, r := t.Context(), newRig(t, 2)
-		for i := range r.configs {
-			r.configs[i].Core, r.configs[i].SetupDefinitions = "s1="+r.configs[0].ListenPeer, ""
+		for i := range r.servers {
+			r.servers[i].Config.Core, r.servers[i].Config.SetupDefinitions = "s1="+r.servers[0].Config.ListenPeer, ""
 		}
 		c := r.start().connect(0, asAdmin(firstPassword))
 		present := string(must(admin.New(c).GetRealm(ctx, 0)).Document)
@@ -104,14 +104,14 @@ func TestASetupThatAnotherRealmClaimsServesNoProgram(t *testing.T) {
 			t.Error("doctor does not learn of the settings of the setup")
 		}
 		check(r.servers[0].Close(ctx))
-		check(os.RemoveAll(r.configs[0].Data))
+		check(os.RemoveAll(r.servers[0].Config.Data))
 		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{Cut: true})
 		check(r.open(0))
 		await(t, "a ready server", r.servers[0].Ready)
 		p := must(r.connect(0, asAdmin(firstPassword)).Publisher(ctx, "default"))
 		must(p.Publish(ctx, &message.Message{}))
 		login := []amqp.Authentication{&amqp.PlainAuth{Username: "admin", Password: firstPassword}}
-		conn := must(amqp.Open(must(r.network.Host("test").Dial(ctx, r.configs[0].ListenAMQP)), amqp.Config{SASL: login, Vhost: "/", Locale: "en_US"}))
+		conn := must(amqp.Open(must(r.network.Host("test").Dial(ctx, r.servers[0].Config.ListenAMQP)), amqp.Config{SASL: login, Vhost: "/", Locale: "en_US"}))
 		defer conn.Close()
 
 		r.network.Set(testnet.Between("s1", "s2"), testnet.Link{})
@@ -138,7 +138,7 @@ func TestAnUnfinishedRestoreShowsNoEmptyStoreAndContinues(t *testing.T) {
 		ctx, dir := t.Context(), filepath.Join(t.TempDir(), "backup")
 		empty := func() *client.Client {
 			r := newRig(t, 1)
-			c := &r.configs[0]
+			c := &r.servers[0].Config
 			c.SetupUser, c.SetupPasswordFile, c.SetupDefinitions = "", "", ""
 			return r.start().connect(0, client.WithRetry(time.Second))
 		}

@@ -20,7 +20,7 @@ func decay(u *turn) bool {
 	server, struck := pick(u.rng, c.Services).Server, 0
 	strike := func(headers bool) {
 		var err error
-		if struck, err = bitrot.Strike(u.node(server).config.Data, u.rng, 1+u.rng.IntN(30), headers); err != nil {
+		if struck, err = bitrot.Strike(u.node(server).rig.Config.Data, u.rng, 1+u.rng.IntN(30), headers); err != nil {
 			u.failf("%v", err)
 		}
 		u.say("%d entries on %s", struck, server)

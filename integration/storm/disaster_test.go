@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -50,19 +49,15 @@ type machines struct {
 }
 
 func (m *machines) prepare(l disaster.Layout, dir string) {
-	var core []string
-	for _, name := range l.Servers() {
-		n := m.add(name, filepath.Join(dir, name))
-		m.byName[name], core = n, append(core, name+"="+n.config.ListenPeer)
-	}
+	m.storm.prepare(l.Servers(), l.Founders(), dir)
 	for _, n := range m.nodes {
-		n.config.Core = strings.Join(core[:l.Founders()], ",")
+		m.byName[n.rig.Config.Name] = n
 	}
 }
 
 func (m *machines) Start(name string) { m.start(m.byName[name]) }
 
-func (m *machines) Data(name string) string { return m.byName[name].config.Data }
+func (m *machines) Data(name string) string { return m.byName[name].rig.Config.Data }
 
 func (m *machines) Kill(servers ...string) {
 	defer m.breakLinks(func(from, to string) bool { return slices.Contains(servers, from) || slices.Contains(servers, to) }, testnet.Link{Cut: true})()
@@ -78,7 +73,7 @@ func (m *machines) Kill(servers ...string) {
 func (m *machines) Connect(ctx context.Context, servers []string) (*client.Client, error) {
 	var addresses []string
 	for _, name := range servers {
-		addresses = append(addresses, m.byName[name].config.ListenClient)
+		addresses = append(addresses, m.byName[name].rig.Config.ListenClient)
 	}
 	return client.Connect(ctx, strings.Join(addresses, ","), client.WithDialer(m.net.Host("operator").Dial))
 }

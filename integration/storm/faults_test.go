@@ -134,7 +134,7 @@ func (u *turn) down(servers []string, abrupt bool, meanwhile func()) {
 func (u *turn) destroy(servers []string) {
 	u.down(servers, true, func() {
 		for _, name := range servers {
-			if err := os.RemoveAll(u.node(name).config.Data); err != nil {
+			if err := os.RemoveAll(u.node(name).rig.Config.Data); err != nil {
 				u.failf("%v", err)
 			}
 		}
@@ -199,7 +199,7 @@ func wipe(u *turn) bool {
 // past lets a server return from an older copy of its directory. It takes effect if the server fences a replica for that.
 func past(u *turn) bool {
 	n := u.node(pick(u.rng, u.servers()))
-	name, data, older := n.config.Name, n.config.Data, n.config.Data+".older"
+	name, data, older := n.rig.Config.Name, n.rig.Config.Data, n.rig.Config.Data+".older"
 	u.down([]string{name}, u.rng.IntN(2) == 0, func() {
 		if err := os.CopyFS(older, os.DirFS(data)); err != nil {
 			u.failf("%v", err)

@@ -8,11 +8,12 @@ import (
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/perdure/perdure/internal/testrig"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
@@ -79,8 +80,7 @@ func (l layout) definition() []byte {
 // node is a server across its restarts. While faults happen, the holder of its token owns it.
 type node struct {
 	token
-	config  server.Config
-	network server.Network
+	rig     *testrig.Node
 	running atomic.Pointer[server.Server] // nil while it is down; any goroutine may read it
 }
 
@@ -94,12 +94,8 @@ func (s *storm) open(dir string) bool {
 	for i := range s.tokens {
 		s.tokens[i] = newToken()
 	}
-	var core []string
-	for _, name := range s.servers() {
-		core = append(core, name+"="+s.add(name, filepath.Join(dir, name)).config.ListenPeer)
-	}
+	s.prepare(s.servers(), 3, dir)
 	for _, n := range s.nodes {
-		n.config.Core = strings.Join(core[:3], ",")
 		s.start(n)
 	}
 	if s.operator = s.connect("operator"); s.operator == nil {
@@ -111,14 +107,14 @@ func (s *storm) open(dir string) bool {
 	}) && s.heals() != nil
 }
 
-// add prepares a server.
-func (s *storm) add(name, data string) *node {
-	host := s.net.Host(name)
-	n := &node{token: newToken(), network: server.Network{Listen: host.Listen, Dial: host.Dial, Now: s.wallClock}, config: server.Config{
-		Name: name, Data: data, ListenClient: s.net.FreeAddress(), ListenPeer: s.net.FreeAddress(), ListenOps: s.net.FreeAddress(),
-	}}
-	s.nodes = append(s.nodes, n)
-	return n
+// prepare prepares the servers. The first ones found the realm.
+func (s *storm) prepare(names []string, founders int, dir string) {
+	var all []*testrig.Node
+	for _, name := range names {
+		n := &node{token: newToken(), rig: testrig.New(name, dir, s.net.Host(name), s.net.FreeAddress)}
+		s.nodes, all = append(s.nodes, n), append(all, n.rig)
+	}
+	testrig.Found(all, founders)
 }
 
 func (s *storm) close() {
@@ -137,11 +133,11 @@ func (s *storm) close() {
 func (s *storm) node(name string) *node { return s.nodes[slices.Index(s.servers(), name)] }
 
 func (s *storm) start(n *node) {
-	running, err := server.OpenOn(context.Background(), n.network, n.config, s.logger(n.config.Name))
-	if err != nil {
-		s.failf("server %s does not start: %v", n.config.Name, err)
+	if err := n.rig.Start(server.OpenOn, server.Network{Now: s.wallClock}, s.logger(n.rig.Config.Name)); err != nil {
+		s.failf("server %s does not start: %v", n.rig.Config.Name, err)
+		return
 	}
-	n.running.Store(running)
+	n.running.Store(n.rig.Server)
 }
 
 // stop closes a server. If ctx has ended, the server hands no leadership over.
@@ -151,7 +147,7 @@ func (s *storm) stop(ctx context.Context, n *node) {
 		return
 	}
 	if err := running.Close(ctx); err != nil {
-		s.failf("server %s stops with an error: %v", n.config.Name, err)
+		s.failf("server %s stops with an error: %v", n.rig.Config.Name, err)
 	}
 }
 
@@ -159,7 +155,7 @@ func (s *storm) stop(ctx context.Context, n *node) {
 func (s *storm) connect(host string, opts ...client.Option) (c *client.Client) {
 	var addresses []string
 	for _, n := range s.nodes {
-		addresses = append(addresses, n.config.ListenClient)
+		addresses = append(addresses, n.rig.Config.ListenClient)
 	}
 	opts = append(opts, client.WithDialer(s.net.Host(host).Dial), client.WithLogger(s.logger(host)))
 	s.await(host+" has connected", func(ctx context.Context) (err error) {
@@ -171,7 +167,7 @@ func (s *storm) connect(host string, opts ...client.Option) (c *client.Client) {
 
 // at calls one server, for a request that the client would not send there by itself.
 func (s *storm) at(ctx context.Context, server string, call func(*admin.Client) error) error {
-	c, err := client.Connect(ctx, s.node(server).config.ListenClient, client.WithDialer(s.net.Host("operator").Dial))
+	c, err := client.Connect(ctx, s.node(server).rig.Config.ListenClient, client.WithDialer(s.net.Host("operator").Dial))
 	if err != nil {
 		return err
 	}
@@ -269,7 +265,7 @@ func (s *storm) heals() (status *client.Status) {
 // sound returns the status if all servers are ready, all replicas take part, and no change is under way.
 func (s *storm) sound(ctx context.Context) (*client.Status, error) {
 	if i := slices.IndexFunc(s.nodes, func(n *node) bool { return !n.ready() }); i >= 0 {
-		return nil, fmt.Errorf("server %s is not ready", s.nodes[i].config.Name)
+		return nil, fmt.Errorf("server %s is not ready", s.nodes[i].rig.Config.Name)
 	}
 	status, err := s.admin.Status(ctx)
 	if err != nil {

@@ -11,7 +11,10 @@ import (
 
 // openers are the functions that open a server in the process of their caller. bubbles run their argument in virtual time.
 var (
-	openers = []string{"server.Open", "server.OpenOn", "embedded.Open", "embedded.Run", "perduretest.Start", "perduretest.StartCluster", "apitest.InMemory", "apitest.Start", "apitest.OnSockets"}
+	openers = []string{
+		"server.Open", "server.OpenOn", "embedded.Open", "embedded.Run", "whole.Open", "perduretest.Start", "perduretest.StartCluster",
+		"apitest.InMemory", "apitest.Start", "apitest.OnSockets",
+	}
 	bubbles = []string{"testnet.Bubble", "synctest.Test"}
 )
 
@@ -42,6 +45,9 @@ func calledOutsideBubbles(s *source, f *ast.FuncDecl) (names []string) {
 			return false
 		}
 		names = append(names, name)
+		if name == ".Start" && len(call.Args) == 3 { // of a testrig.Node, which takes an opener
+			names = append(names, nameIn(s, imports, call.Args[0]))
+		}
 		if name == ".Run" && len(call.Args) == 2 { // a subtest may be a function with a name
 			names = append(names, nameIn(s, imports, call.Args[1]))
 		}

@@ -31,6 +31,7 @@ var layers = []layer{
 	{"internal/docpage", nil},
 	{"internal/testtier", nil},
 	{"internal/scripttest", nil},
+	{"internal/testwait", nil},
 	{"internal/lazy", nil},
 	{"internal/amqp", nil},
 	{"internal/amqp/storename", nil},
@@ -99,14 +100,17 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"perduretest", of("embedded", "server", "client", "message", "api/perdure/v1", "internal/testnet")},
+	{"internal/testrig", of("server")},
+	{"internal/testrig/whole", of("embedded", "server")},
+	{"perduretest", of("internal/testrig/...", "internal/testwait", "server", "client", "message", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. Package embedded gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext",
 		"gateway/amqp/amqpview", "message/portable")},
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
-	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet")},
+	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet",
+		"internal/testrig", "internal/testwait")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
 		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics", "internal/forgateway")},
 	{"gateway/amqp/rabbit", of("gateway/amqp", "internal/passwords", "internal/usertext", "realm", "internal/amqp/queuename", "internal/amqp/pattern")},
@@ -166,10 +170,11 @@ var layers = []layer{
 	{"cmd/perdure/internal/benchcmd", of("cmd/perdure/internal/cli", "client", "bench", "realm", "internal/usertext")},
 	{"cmd/perdure", of("cmd/perdure/internal/...", "client/backup/backups", "embedded", "server", "internal/fleet", "internal/loglevel")},
 
+	{"server/integration", nil},
 	{"server/internal/sitemodel", nil},
 	{"integration/...", of("api/...", "message", "realm/...", "durable/...", "store/...", "cluster/...", "server/...",
 		"client", "bench", "embedded", "gateway/amqp", "gateway/dataapi", "internal/fleet", "internal/flights", "internal/heap", "internal/lean",
-		"internal/flow", "internal/lostquorum", "integration/...", "internal/amqp/queuename")},
+		"internal/flow", "internal/lostquorum", "internal/testwait", "integration/...", "internal/amqp/queuename")},
 }
 
 // rows has the parts of a server, bottom first. A part imports its own row, the rows below it, and belowServer.
@@ -180,7 +185,7 @@ var rows = [][]string{
 	{"server/internal/state/..."},
 	{"server/internal/control/...", "server/history"},
 	{"server/internal/rpc/...", "server/inproc"},
-	{"server"},
+	{"server", "server/internal/inside"},
 }
 
 var belowServer = of("api/...", "cluster/...", "durable/...", "internal/...", "message/...", "realm/...", "store/...")
@@ -199,7 +204,7 @@ func partMayImport(dir, imported string) bool {
 // that no testing code is linked into the program.
 var testOnly = []string{
 	"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot",
-	"internal/docpage", "internal/scripttest", "internal/testnet", "internal/testtier", "perduretest",
+	"internal/docpage", "internal/scripttest", "internal/testnet", "internal/testrig/...", "internal/testtier", "internal/testwait", "perduretest",
 }
 
 type layer struct {

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"
 	"github.com/perdure/perdure/cluster/raftlog"
@@ -117,14 +119,9 @@ const patience = 2 * time.Minute
 // await repeats try with a new client of some servers, until it succeeds. Otherwise the test ends.
 func (d *drill) await(what string, servers []string, try func(context.Context, *client.Client) error) {
 	d.t.Helper()
-	for end := time.Now().Add(patience); ; time.Sleep(time.Second / 4) {
-		err := d.once(servers, try)
-		if err == nil {
-			return
-		}
-		if time.Now().After(end) {
-			d.t.Fatalf("waited %v until %s: %v", patience, what, err)
-		}
+	poll := testwait.Poll{Limit: patience, Every: time.Second / 4}
+	if err := poll.For(context.Background(), func(context.Context) error { return d.once(servers, try) }); err != nil {
+		d.t.Fatalf("waited %v until %s: %v", patience, what, err)
 	}
 }
 
