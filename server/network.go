@@ -7,8 +7,9 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/perdure/perdure/server/internal/inside"
+
 	"github.com/perdure/perdure/server/inproc"
-	"github.com/perdure/perdure/server/internal/base/memory"
 )
 
 // Network is how a server is reached and reaches other servers. A nil function stands
@@ -38,20 +39,13 @@ type Network struct {
 	// SetUp carries out the settings of a setup. It returns when the realm is set up, or when its context ends.
 	SetUp func(context.Context, *inproc.Setup)
 
-	// tuned has what the tests of this package change. Zero values mean the usual ones.
-	tuned struct {
-		streams int           // that may be open at once
-		step    time.Duration // of the history
-		heap    memory.Heap
-		level   uint32 // the highest one that the server announces, as another release would
-
-		now func() time.Time // by which credentials expire
-	}
+	// Tests is for the tests of this module; programs can ignore it.
+	Tests inside.Tests
 }
 
 func (n Network) credentialsClock() func() time.Time {
-	if n.tuned.now != nil {
-		return n.tuned.now
+	if n.Tests.Now != nil {
+		return n.Tests.Now
 	}
 	return time.Now
 }

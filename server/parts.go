@@ -3,7 +3,11 @@ package server
 import (
 	"cmp"
 	"context"
+	"maps"
 	"path/filepath"
+	"slices"
+
+	"github.com/perdure/perdure/server/internal/inside"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/internal/firstrealm"
@@ -76,6 +80,17 @@ type parts struct {
 	wakeReconciler process.Signal
 }
 
+// inside returns the parts that tests examine.
+func (s *Server) inside() inside.Parts {
+	return inside.Parts{
+		Process: s.process, Engines: s.engines, Seats: s.seats, TLS: s.tls, Tracing: s.tracing, Meter: s.meter, Peers: s.peers, Realm: s.realm,
+		Guard: s.guard, Services: s.services, Finder: s.finder, Leaders: s.leaders, Transfer: s.transfer, Repair: s.repair, Switcher: s.readOnly,
+		Relay: s.relay, Links: s.links, Gateways: s.host, Report: s.report, Charts: s.history,
+		WakeReconciler: s.wakeReconciler, GRPC: s.grpc, LeanShare: s.config.leanShare(), Gateway: &Gateway{s},
+		Probes: slices.Collect(maps.Keys(probes)),
+	}
+}
+
 // handlers has the methods of the gRPC services. The compiler checks that exactly one part has each.
 type handlers struct {
 	*messaging.Messaging
@@ -119,9 +134,9 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.tracing = traces.Open(ctx, pr, c.TraceEndpoint)
 	s.meter = meter.NewDivided(pr.Memory.Limit.Divisor(), pr.LimitLog(pr.ClientLog))
 	s.meter.SetPlaces(meter.Polls, int64(min(meter.MostWaiting, pr.Memory.Limit.Count(memory.PerWaiting, meter.MostWaiting))))
-	s.streams = streaming.NewStreams(cmp.Or(network.tuned.streams, pr.Memory.Limit.Count(memory.PerStream, streaming.MaxStreamsInAll/2*3)))
+	s.streams = streaming.NewStreams(cmp.Or(network.Tests.Streams, pr.Memory.Limit.Count(memory.PerStream, streaming.MaxStreamsInAll/2*3)))
 	s.peers = peers.New(pr, c.Data)
-	s.peers.Level = cmp.Or(network.tuned.level, s.peers.Level)
+	s.peers.Level = cmp.Or(network.Tests.Level, s.peers.Level)
 
 	listed := make([]realmnode.CoreServer, len(core))
 	for i := range core {
@@ -203,7 +218,7 @@ func (s *Server) build(ctx context.Context, network Network, core []CoreServer, 
 	s.host = inproc.New(pr, s.meter, s.tls, s.guard, s.realm, s.relay, h.Refusals.Add)
 	s.host.MemoryRefusal = s.finder.MemoryRefusal
 	s.host.HasFullDisks = s.finder.HasFullDisks
-	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.tuned.step, history.Step)})
+	s.history = history.New(history.Options{Peers: s.peers, Realm: s.realm, Services: s.services, Step: cmp.Or(network.Tests.Step, history.Step)})
 
 	h.Reporter = report.New(report.Options{
 		Process: pr, Engines: s.engines, TLS: s.tls, Streams: s.streams, Meter: s.meter, Peers: s.peers, Guard: s.guard, Realm: s.realm,

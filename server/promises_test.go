@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
@@ -9,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/perdure/perdure/internal/certs"
 )
 
 // The tests of this file check promises of SECURITY.md.
@@ -44,38 +48,41 @@ func TestEachListenerNeedsTLSBeyondLoopback(t *testing.T) {
 	}
 }
 
-// withCertificates returns the configuration of a server with an authority for each kind of caller.
-func withCertificates(t *testing.T, clients, peers *authority) Config {
-	t.Helper()
-	dir, c := t.TempDir(), single(t)
-	file := func(name string, text []byte) string {
-		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, text, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		return path
-	}
-	own, peer := clients.issue("s1", time.Now().Add(-time.Hour)), peers.issue("s1", time.Now().Add(-time.Hour))
-	c.TLSCert, c.TLSKey, c.TLSCA = file("crt", own.Cert), file("key", own.Key), file("ca", clients.text)
-	c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA = file("peer-crt", peer.Cert), file("peer-key", peer.Key), file("peer-ca", peers.text)
-	return c
-}
-
 // Whichever file of a certificate has a private key by mistake, whole or damaged, no part of the key
 // is in the error or the log.
 func TestPrivateKeysStayOutOfErrors(t *testing.T) {
 	t.Parallel()
-	a := newAuthority(t)
-	key := string(a.issue("s1", time.Now()).Key)
+	authority, root, err := certs.NewAuthority("test", time.Now().Add(-time.Hour), 24*time.Hour)
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := authority.Issue(certs.Subject{Name: "s1", Hosts: []string{"127.0.0.1"}}, time.Now().Add(-time.Hour), 24*time.Hour)
+	other, err2 := authority.Issue(certs.Subject{Name: "s1"}, time.Now(), time.Hour)
+	if err := errors.Join(err, err2); err != nil {
+		t.Fatal(err)
+	}
+	key := string(other.Key)
 	lines := strings.Split(strings.TrimSpace(key), "\n")
 	for _, text := range []string{key, key[:len(key)-40], strings.Join(lines[1:], "\n"), strings.ReplaceAll(key, "\n", " "), strings.ReplaceAll(key, "PRIVATE KEY", "CERTIFICATE")} {
 		for i := range 6 {
-			c := withCertificates(t, a, newAuthority(t))
-			path := []string{c.TLSCert, c.TLSKey, c.TLSCA, c.PeerTLSCert, c.PeerTLSKey, c.PeerTLSCA}[i]
-			if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			c, dir := Config{Name: "s1"}, t.TempDir()
+			paths := []*string{&c.TLSCert, &c.TLSKey, &c.TLSCA, &c.PeerTLSCert, &c.PeerTLSKey, &c.PeerTLSCA}
+			contents := [][]byte{own.Cert, own.Key, root.Cert, own.Cert, own.Key, root.Cert}
+			write := func(at int, content []byte) {
+				*paths[at] = filepath.Join(dir, fmt.Sprint("file-", at))
+				if err := os.WriteFile(*paths[at], content, 0o600); err != nil {
+					t.Fatal(err)
+				}
+			}
+			for at, content := range contents {
+				write(at, content)
+			}
+			if _, err := c.openTLS(slog.New(slog.DiscardHandler)); err != nil {
 				t.Fatal(err)
 			}
-			var told logged
+			write(i, []byte(text))
+			path := *paths[i]
+			var told strings.Builder
 			_, err := c.openTLS(slog.New(slog.NewTextHandler(&told, &slog.HandlerOptions{Level: slog.LevelDebug})))
 			if err == nil {
 				t.Fatalf("%s is accepted with a wrong key in it", filepath.Base(path))

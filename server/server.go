@@ -127,7 +127,7 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	if s.process, err = process.New(ctx, config.Name, logger, config.LogLevel); err != nil {
 		return nil, err
 	}
-	s.process.Memory.Limit, s.process.Memory.Heap = limit, cmp.Or[memory.Heap](network.tuned.heap, memory.ProcessHeap{})
+	s.process.Memory.Limit, s.process.Memory.Heap = limit, cmp.Or[memory.Heap](network.Tests.Heap, memory.ProcessHeap{})
 	s.process.Events.Add(eventlog.ServerStarted, "", "%s has started (version %s)", config.Name, BuildVersion())
 	var open []net.Listener
 	defer func() {
@@ -168,6 +168,9 @@ func OpenOn(ctx context.Context, network Network, config Config, logger *slog.Lo
 	}
 	if config.ListenAMQPAPI != "" {
 		s.serveManagement(network, open[firstAMQP-1])
+	}
+	if network.Tests.Parts != nil {
+		*network.Tests.Parts = s.inside()
 	}
 	return s, nil
 }

@@ -60,7 +60,7 @@ var claims = []claim{
 	{page: "docs/rabbitmq/moving.md", lang: "text", test: "integration/amqp/move_test.go TestMove"},
 	{page: "docs/rabbitmq/moving.md", lang: "json", begins: `{"queues"`, test: "integration/amqp/devices_test.go TestDevices"},
 	{page: "docs/operate/monitoring.md", begins: "level=WARN ", why: "it is a line of the log; the tests of gateway/amqp cause such lines"},
-	{page: "docs/operate/recovery.md", begins: "no server has a whole copy", why: "it is an error message; server/decay_test.go causes that error"},
+	{page: "docs/operate/recovery.md", begins: "no server has a whole copy", why: "it is an error message; server/integration/damage_decay_test.go causes that error"},
 }
 
 const (

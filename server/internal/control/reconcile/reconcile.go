@@ -273,7 +273,7 @@ func (r *Reconciler) open(h *hosted.Member, c *catalog.ClusterView) error {
 	svc := service.New()
 	svc.OnLead = func() {
 		if h.Durability == realm.Async {
-			log.Sync() // so a power loss cannot hide this leader: see package repair, doubt.go
+			log.Sync() // so a power loss cannot hide this leader: see heldByMajority in package repairplan
 		}
 		r.WakeReconciler.Send()
 		r.WakeReadOnly.Send()

@@ -41,7 +41,8 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 	}
 	if c.HasSites() && !from.Standby {
 		if err := rp.copyStateTo(ctx, c, c.Standbys(), from.ServerID, saved, missing); err != nil {
-			rp.Process.Logger.Warn("the standby site lacks the state with which the epoch begins, until the cluster has loaded it", "cluster", c.Name, "err", err)
+			rp.Process.Logger.Warn("the standby site lacks the state with which the epoch begins, until the cluster has loaded it",
+				"cluster", c.Name, "err", err)
 		}
 	}
 	return err

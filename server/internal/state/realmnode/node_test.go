@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/perdure/perdure/internal/testwait"
+
 	"github.com/perdure/perdure/cluster/peer"
 	"github.com/perdure/perdure/realm/catalog"
 	"github.com/perdure/perdure/server/internal/base/datadir"
@@ -68,11 +70,7 @@ func openNode(t *testing.T, name string, core []CoreServer, l net.Listener) *Nod
 // until polls for a condition that causes no event.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
-	for end := time.Now().Add(3 * time.Minute); !ok(); process.Pause(t.Context(), 5*time.Millisecond) {
-		if time.Now().After(end) {
-			t.Fatalf("%s: not in time", what)
-		}
-	}
+	testwait.Poll{Limit: 3 * time.Minute, Every: 5 * time.Millisecond}.Until(t, what, ok)
 }
 
 func must[T any](v T, err error) T {
