@@ -206,8 +206,12 @@ func (c *Credit) Answered(token uint64, none bool) {
 	}
 }
 
-// Confirmed reports whether the leader has answered a token, and each later change of the limit.
-func (c *Credit) Confirmed(token uint64) bool { return c.answered >= max(token, c.resized) }
+// Confirmed reports whether the leader has answered a token, each earlier one, and each later change of the limit.
+// Only the answer to a question can come late.
+func (c *Credit) Confirmed(token uint64) bool {
+	token = max(token, c.resized)
+	return c.answered >= token && (c.question == 0 || c.question > token)
+}
 
 // Excess returns how many deliveries are beyond the limit. It is 0 while a later message may be on its way, because that
 // message would overtake those that the subscriber releases.
