@@ -34,7 +34,7 @@ const (
 	SaveState    Kind = "save state"    // the server of Seat saves its state. With Doubt, a later leader may have replaced those after Entry: Saved
 	AskBeginning Kind = "ask beginning" // look for the state with which the present epoch began: Beginning
 	CopyState    Kind = "copy state"    // another server copies the State of Seat: Copied, CopyError
-	BeginEpoch   Kind = "begin epoch"   // propose Epoch to the realm
+	BeginEpoch   Kind = "begin epoch"   // propose Epoch to the realm. Its state is that of Seat, unless that is 0
 )
 
 // The actions of [Resize]. It also uses AskMembers.

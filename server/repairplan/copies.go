@@ -93,12 +93,13 @@ func (k *Copies) SeatOf(number uint64) uint64 {
 
 // HasLeft reports whether the service of a copy that no service here uses has certainly left the realm. The realm has assigned the id
 // of the cluster, and Cluster is nil if the view lacks it. Next decides on the copies of a cluster that was formed again.
-func (k *Copies) HasLeft(v *catalog.View, number uint64) bool {
+// Without inEngine, only the list of the directory has the copy.
+func (k *Copies) HasLeft(v *catalog.View, number uint64, inEngine bool) bool {
 	c := k.Cluster
 	if c == nil {
 		return true
 	}
-	if k.Outdated(number) {
+	if inEngine && k.Outdated(number) {
 		return c.Epoch == 0 && c.Resizing == 0
 	}
 	// If the realm has passed a seat that is later than all of the cluster, it has lost the seat.

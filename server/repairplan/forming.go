@@ -103,7 +103,9 @@ func (f *Forming) from(saved Found) Action {
 	if f.CopyError != nil && !stays {
 		return waitf("no server of the next epoch has the state of service %s yet: %v", holder.Name, f.CopyError)
 	}
-	return f.begin(saved.StateHash, saved.Suspended, false)
+	begin := f.begin(saved.StateHash, saved.Suspended, false)
+	begin.Seat = saved.Seat
+	return begin
 }
 
 // withoutLog begins the epoch without messages, with the state that the present one has not loaded, or with that of a shutdown.

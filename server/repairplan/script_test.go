@@ -124,6 +124,9 @@ func (s *script) print(a Action) {
 	add(a.Operator, " for an operator")
 	add(a.Soon, " briefly")
 	add(a.Why != "", ": %s", a.Why)
+	if e := a.Epoch; e != nil {
+		text += fmt.Sprintf(" %d with the state %q", e.Epoch, e.StateHash)
+	}
 	add(a.Seat != 0, " of seat %d", a.Seat)
 	add(a.Seats != nil, " %v", a.Seats)
 	add(a.Entry != 0, " after entry %d", a.Entry)
@@ -131,7 +134,6 @@ func (s *script) print(a Action) {
 	add(a.Revision != 0, " revision %d", a.Revision)
 	add(a.State.File != "", ", file %s", a.State.File)
 	if e := a.Epoch; e != nil {
-		text += fmt.Sprintf(" %d with the state %q", e.Epoch, e.StateHash)
 		add(e.Missing != nil, ", without %v", e.Missing)
 		add(e.Suspended, ", suspended")
 		add(e.Lossless, ", lossless")

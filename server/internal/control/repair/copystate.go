@@ -35,10 +35,6 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 	defer cancel()
 	from := c.Service(seat)
 	err := rp.copyStateTo(ctx, c, c.Services, from.ServerID, saved, missing)
-	if err != nil {
-		rp.Process.Logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs",
-			"cluster", c.Name, "server", from.ServerName, "err", err)
-	}
 	if c.HasSites() && !from.Standby {
 		if err := rp.copyStateTo(ctx, c, c.Standbys(), from.ServerID, saved, missing); err != nil {
 			rp.Process.Logger.Warn("the standby site lacks the state with which the epoch begins, until the cluster has loaded it",
@@ -48,8 +44,15 @@ func (rp *Repairer) copyState(ctx context.Context, c *catalog.ClusterView, seat 
 	return err
 }
 
+// warnOfOneCopy says that no other server has copied the state of the service in a seat.
+func (rp *Repairer) warnOfOneCopy(c *catalog.ClusterView, seat uint64, err error) {
+	rp.Process.Logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs",
+		"cluster", c.Name, "server", c.Service(seat).ServerName, "err", err)
+}
+
 // copyStateTo has the server of one of some services copy a state from another server.
-func (rp *Repairer) copyStateTo(ctx context.Context, c *catalog.ClusterView, services []catalog.ServiceView, from uint64, saved repairplan.State, missing []uint64) error {
+func (rp *Repairer) copyStateTo(ctx context.Context, c *catalog.ClusterView, services []catalog.ServiceView, from uint64, saved repairplan.State,
+	missing []uint64) error {
 	errs := []error{errors.New("no other server of the cluster could copy it")}
 	for _, svc := range services {
 		if svc.ServerID == from || slices.Contains(missing, svc.ReplicaID) {

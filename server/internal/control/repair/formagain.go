@@ -44,6 +44,9 @@ func (rp *Repairer) formAgain(ctx context.Context, v *catalog.View, c *catalog.C
 			f.CopyError = rp.copyState(ctx, c, a.Seat, a.State, missing)
 			f.Copied = true
 		case repairplan.BeginEpoch:
+			if f.CopyError != nil {
+				rp.warnOfOneCopy(c, a.Seat, f.CopyError)
+			}
 			return rp.beginEpoch(ctx, c, a.Epoch)
 		default:
 			return errors.New(a.Why)

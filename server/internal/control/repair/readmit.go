@@ -51,16 +51,15 @@ func (rp *Repairer) readmitAll(ctx context.Context, v *catalog.View, list []*hos
 // runReturn repairs one service. It reports whether the next pass is due.
 func (rp *Repairer) runReturn(ctx context.Context, v *catalog.View, c *catalog.ClusterView, h *hosted.Member) (again bool) {
 	logger := rp.Process.Logger.With("cluster", c.Name, "service", h.Name)
-	r := &repairplan.Return{Cluster: c, Seat: h.Seat, Lost: h.Lost(), Stranded: h.Stranded(), Broken: rp.Engines.Broken(h.Durability)}
 	log, err := rp.Engines.Log(h.Durability, h.Copy)
 	hasLog := err == nil
-	r.Ended = hasLog && log.Ended()
+	r := &repairplan.Return{Cluster: c, Seat: h.Seat, Lost: h.Lost(), Ended: hasLog && log.Ended(), Broken: rp.Engines.Broken(h.Durability)}
 	for {
 		r.Switching = nil
 		if newest := rp.Realm.View().ClusterByID(c.ID); newest != nil && newest.Switching {
 			r.Switching = newest
 		}
-		r.GaveUp = hasLog && log.GaveUp()
+		r.GaveUp, r.Stranded = hasLog && log.GaveUp(), h.Stranded()
 		switch a := r.Next(); a.Kind {
 		case repairplan.Supersede:
 			if err := log.Supersede(); err != nil {

@@ -44,7 +44,8 @@ type Repairer struct {
 	tidied         bool                 // see retireLeftCopies
 	leftovers      sync.Map             // copy -> leftover; see retire
 	unretired      sync.Map             // copy -> keptCopy
-	retiring       atomic.Bool          // the job of retireCopies runs
+	retiring       atomic.Bool          // see retireCopies
+	forsaking      atomic.Bool          // likewise
 	promotion      atomic.Uint64        // the newest one in the view of the last pass
 	coreStall      hosted.Stall
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"github.com/perdure/perdure/server/repairplan"
 
@@ -13,17 +14,17 @@ import (
 	"github.com/perdure/perdure/server/internal/state/hosted"
 )
 
-// This file deletes the old copies, of which [repairplan.Copies] decides. One job takes them one after the other, because it may have
-// to set their messages aside. After a failure, the next pass tries again.
+// This file deletes the old copies, of which [repairplan.Copies] decides. A job takes them one after the other, because it may have
+// to set their messages aside. Forsaken copies have a job of their own, so that they wait for no others. After a failure, the next pass tries again.
 
-// retireCopies marks the old copies that need it, and starts that job unless it runs.
+// retireCopies marks the old copies that need it, and starts the jobs.
 func (rp *Repairer) retireCopies(ctx context.Context, v *catalog.View, list []*hosted.Member) {
 	defer rp.promotion.Store(v.Promotions.Number())
 	rp.retireLeftCopies(v, list)
-	var due []dueCopies
+	var forsaken, due []dueCopies
 	for i := range v.Clusters {
 		if c := &v.Clusters[i]; len(rp.forsakenCopies(v, c)) > 0 {
-			due = append(due, dueCopies{c.ID, func() []leftover { return rp.forsakenCopies(v, c) }})
+			forsaken = append(forsaken, dueCopies{c.ID, func() []leftover { return rp.forsakenCopies(v, c) }})
 		}
 	}
 	for _, h := range list {
@@ -41,11 +42,17 @@ func (rp *Repairer) retireCopies(ctx context.Context, v *catalog.View, list []*h
 	for _, l := range rp.leftovers.Range {
 		due = append(due, dueCopies{l.(leftover).cluster.ID, func() []leftover { return []leftover{l.(leftover)} }})
 	}
-	if len(due) == 0 || !rp.retiring.CompareAndSwap(false, true) {
+	rp.startRetiring(ctx, v, forsaken, &rp.forsaking)
+	rp.startRetiring(ctx, v, due, &rp.retiring)
+}
+
+// startRetiring starts a job, unless it runs.
+func (rp *Repairer) startRetiring(ctx context.Context, v *catalog.View, due []dueCopies, runs *atomic.Bool) {
+	if len(due) == 0 || !runs.CompareAndSwap(false, true) {
 		return
 	}
 	rp.Process.Go(func() {
-		defer rp.retiring.Store(false)
+		defer runs.Store(false)
 		for _, d := range due {
 			if !rp.saving.Begin(d.cluster) {
 				continue
@@ -148,7 +155,8 @@ func (rp *Repairer) retireLeftCopies(v *catalog.View, list []*hosted.Member) {
 	}
 	for d, ids := range found {
 		for _, id := range ids {
-			if rp.copiesOf(id>>16, v.ClusterByID(id>>16)).HasLeft(v, id&0xffff) {
+			inEngine := slices.Contains(rp.Engines.Of(d, id>>16), id)
+			if rp.copiesOf(id>>16, v.ClusterByID(id>>16)).HasLeft(v, id&0xffff, inEngine) {
 				rp.retire(v, rp.leftover(v, d, id))
 			}
 		}

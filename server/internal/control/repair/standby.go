@@ -51,8 +51,7 @@ func (rp *Repairer) FormInSite(ctx context.Context, c *catalog.ClusterView, plan
 		next.StateHash, next.Suspended = saved.StateHash, saved.Suspended
 		if saved.File != "" {
 			if err := rp.copyStateTo(ctx, c, c.Services, from.ServerID, saved, missing); err != nil {
-				rp.Process.Logger.Warn("only one server has the state with which the epoch begins; do not lose that server until the cluster runs",
-					"server", from.ServerName, "err", err)
+				rp.warnOfOneCopy(c, plan.Source, err)
 			}
 		}
 	}
