@@ -20,6 +20,7 @@ func TestSuggestions(t *testing.T) {
 		"comp":                  `did you mean "completion"?`,
 		"x":                     `there are: amqp, backup, bench`,
 		"sub default --conut 2": `unknown flag: --conut; did you mean --count?`,
+		"sub default --idle 2s": `unknown flag: --idle; did you mean --idle-timeout?`,
 		"sub default --zipfile": `unknown flag: --zipfile; see perdure sub --help`,
 		"store export main orders --output a.csv": `"a.csv" is neither json nor csv; to write to a file, end the command with > a.csv; see`,
 		"status -x": `unknown shorthand flag: 'x' in -x; see perdure status --help`,

@@ -66,7 +66,12 @@ func unknownFlag(cmd *cobra.Command, err error) error {
 			names = append(names, f.Name)
 		}
 	})
-	if name := usertext.Nearest(unknown.GetSpecifiedName(), names); name != "" {
+	word := unknown.GetSpecifiedName()
+	name := usertext.Nearest(word, names)
+	if begun := slices.IndexFunc(names, func(name string) bool { return strings.HasPrefix(name, word+"-") }); begun >= 0 {
+		name = names[begun]
+	}
+	if name != "" {
 		return fmt.Errorf("%w; did you mean --%s?", err, name)
 	}
 	return err

@@ -22,7 +22,8 @@ func storeListCommand(p *cli.Program) *cobra.Command {
 		Use:   "ls",
 		Short: "List stores",
 		Long: "Lists the stores of all clusters, with the number of their durables. PENDING is the sum over the durables,\n" +
-			"so a message that two of them want counts twice. Only -o json lists the inner stores of virtual hosts.",
+			"so a message that two of them want counts twice. MESSAGES is what the limits count. It can be too high while several\n" +
+			"durables have parts of one batch. Only -o json lists the inner stores of virtual hosts.",
 		Example: "  perdure store ls\n  perdure store ls -o json",
 		Args:    cli.NoArgs,
 	}

@@ -177,6 +177,9 @@ func (o *subOptions) subscribe() []client.SubscribeOption {
 // mostHeld is the most messages that a subscription can hold.
 const mostHeld = 1 << 16
 
+// mostHeld returns how many messages the command may hold of one durable.
+func (o *subOptions) mostHeld() int { return min(cmp.Or(o.prefetch, mostHeld), mostHeld) }
+
 // window returns the prefetch without --ack. The command holds all messages that it has printed. It asks
 // for as many again, but for no more than it prints with one write. With several durables it asks for all
 // at once, because each pause of an urgent one would let another go first.
@@ -184,7 +187,7 @@ func (o *subOptions) window(printed int) int {
 	if o.several {
 		printed = mostHeld
 	}
-	return min(printed+min(max(printed, 1), subTogether), cmp.Or(o.prefetch, mostHeld), cmp.Or(o.count, mostHeld))
+	return min(printed+min(max(printed, 1), subTogether), o.mostHeld(), cmp.Or(o.count, mostHeld))
 }
 
 // kept says which messages a new durable keeps.
@@ -368,7 +371,8 @@ func receive(ctx context.Context, all levels, o subOptions, w, notes io.Writer, 
 		}
 		if holds && !o.ack && all.widen(o) && !full && received != o.count {
 			full = true
-			fmt.Fprintf(notes, "perdure: the command holds %s, and can get no more without --ack; perdure browse prints all\n", cli.CountOf(mostHeld, "message"))
+			fmt.Fprintf(notes, "perdure: the command holds %s, and can get no more without --ack; perdure browse prints all\n",
+				cli.CountOf(o.mostHeld(), "message"))
 		}
 	}
 	return received, nil

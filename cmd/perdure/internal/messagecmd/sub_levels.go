@@ -127,7 +127,7 @@ func (ls levels) widen(o subOptions) (full bool) {
 	end()
 	for _, l := range ls {
 		_ = l.SetPrefetch(ended, o.window(len(l.held.messages))) // it takes effect without a wait, and the next fetch reports an end
-		full = full || len(l.held.messages) >= mostHeld
+		full = full || len(l.held.messages) >= o.mostHeld()
 	}
 	return full
 }
@@ -203,7 +203,7 @@ func (ls levels) drained(ctx context.Context, a *admin.Client, timeout time.Dura
 		d, err := a.Durable(ctx, l.Store(), l.Durable())
 		denied := errors.Is(err, client.ErrPermissionDenied) // a server has answered
 		if err != nil && !denied {
-			return false, fmt.Errorf("no message has arrived, and it is not known whether durable %s has any: %w", cli.Cell(l.Durable()), err)
+			return false, fmt.Errorf("messages have stopped, and it is not known whether durable %s has more: %w", cli.Cell(l.Durable()), err)
 		}
 		if l.takesTurns && !l.Active() {
 			return false, cli.Failuref(cli.ReasonTimeout, "the command is not the active subscriber at the end of --idle-timeout, so durable %s may have messages",

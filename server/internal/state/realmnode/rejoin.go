@@ -117,7 +117,8 @@ func (n *Node) cannotReturn(ctx context.Context, why error) error {
 	if 2*lost < len(n.known().core) {
 		return why
 	}
-	return fmt.Errorf(findings.NoReturn+"a majority of the core servers has lost its data; run perdure realm force-quorum%s: %w", n.OrPromote(), why)
+	return fmt.Errorf(findings.NoReturn+"a majority of the core servers has lost its data; "+
+		"if all disks are mounted, run perdure realm force-quorum with the realm's name%s: %w", n.OrPromote(), why)
 }
 
 // askForReplica asks the other core servers, one of which leads the realm group.
