@@ -12,8 +12,8 @@ import (
 	"sync"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
 	"github.com/perdure/perdure/internal/testwait"
+	"github.com/perdure/perdure/server/testrig"
 
 	perdurepb "github.com/perdure/perdure/api/perdure/v1"
 	"github.com/perdure/perdure/client"

@@ -13,8 +13,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
 	"github.com/perdure/perdure/internal/testwait"
+	"github.com/perdure/perdure/server/testrig"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/internal/testnet"

@@ -26,7 +26,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/server/testrig"
 
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"

@@ -16,8 +16,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
-	"github.com/perdure/perdure/internal/testrig/whole"
+	"github.com/perdure/perdure/embedded/whole"
+	"github.com/perdure/perdure/server/testrig"
 
 	"github.com/cockroachdb/pebble/v2/vfs"
 

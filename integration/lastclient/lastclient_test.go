@@ -35,17 +35,18 @@ var differences = map[string]string{
 
 // withdrawn has the tests of the release that use a name which its manual does not show, and which this version lacks.
 // They would not compile. The keys are their files.
-var withdrawn = map[string]string{"client/traps_test.go": "TestSharingMapsAreReported"}
+var withdrawn = map[string]string{"client/traps_test.go": "TestSharingMapsAreReported", "client/subscribe_prefetch_test.go": "TestRaisePrefetch"}
 
 // respelled replaces such names where other tests need the same function or file.
-var respelled = strings.NewReplacer("EndedDeliveries()", "FailedDeliveries()", " HoldLevel: hold,", "")
+var respelled = strings.NewReplacer("EndedDeliveries()", "FailedDeliveries()", " HoldLevel: hold,", "",
+	"s.RaisePrefetch(4)\n\t\ts.RaisePrefetch(1)\n", "r.check(s.SetPrefetch(r.ctx, 4))\n")
 
 // ofOlderServers has the tests that need a server from before release 0.6, a fake of one, or a realm below level 4.
 // They do not run, because some would never end.
 var ofOlderServers = strings.Fields(`
 	client/TestAwaitedAcknowledgementsLeaveWhenTheWorkIsDone client/TestCallsThatNoServerKnows client/TestEarlierServerIsNamed
 	client/TestEarlierServersAndDurables client/TestEarlierServersRefuseLimits client/TestFullStoreKeepsDeadLetters client/TestKeepMessages
-	client/TestLeadCluster client/TestOneServerKnowsTheCall client/TestPublishKeyIsNeverSentWithoutASession
+	client/TestLeadCluster client/TestMergeAsksForUrgentMessagesAgain client/TestOneServerKnowsTheCall client/TestPublishKeyIsNeverSentWithoutASession
 	client/TestPublishKeyIsWithheldFromAnEarlierVersion client/TestRangeNeverMixesTwoMoments client/TestStreamsEndAtLastingFaults
 	client/TestStreamsResumeAlike client/TestSubjectsAtEarlierServers client/TestSubscribeRefusals client/TestTransactionInFullStoreRaisesLevel`)
 

@@ -17,9 +17,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
-	"github.com/perdure/perdure/internal/testrig/whole"
+	"github.com/perdure/perdure/embedded/whole"
 	"github.com/perdure/perdure/internal/testwait"
+	"github.com/perdure/perdure/server/testrig"
 
 	amqp "github.com/rabbitmq/amqp091-go"
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	"github.com/perdure/perdure/internal/testrig"
+	"github.com/perdure/perdure/server/testrig"
 
 	"github.com/perdure/perdure/client"
 	"github.com/perdure/perdure/client/admin"

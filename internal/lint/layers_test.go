@@ -100,9 +100,9 @@ var layers = []layer{
 	{"bench/internal/chart", nil},
 	{"bench/internal/delay", nil},
 	{"bench", of("client", "message", "bench/internal/chart", "bench/internal/delay", "internal/fleet", "internal/certs")},
-	{"internal/testrig", of("server")},
-	{"internal/testrig/whole", of("embedded", "server")},
-	{"perduretest", of("internal/testrig/...", "internal/testwait", "server", "client", "message", "api/perdure/v1", "internal/testnet")},
+	{"server/testrig", of("server")},
+	{"embedded/whole", of("embedded", "server")},
+	{"perduretest", of("server/testrig", "embedded/whole", "internal/testwait", "server", "client", "message", "api/perdure/v1", "internal/testnet")},
 
 	// The APIs over HTTP are clients of their own server. Package embedded gives them to package server.
 	{"gateway/httpjson", of("server/fault", "server/meter", "client", "realm", "message", "api/perdure/v1", "internal/usertext",
@@ -110,7 +110,7 @@ var layers = []layer{
 	{"gateway/openapi", of("gateway/httpjson")},
 	{"gateway/openapi/openapitest", nil},
 	{"gateway/apitest", of("gateway/httpjson", "gateway/openapi/openapitest", "server", "client", "internal/certs", "internal/testnet",
-		"internal/testrig", "internal/testwait")},
+		"server/testrig", "internal/testwait")},
 	{"gateway/dataapi", of("gateway/httpjson", "gateway/openapi", "server/inproc", "server/access", "server/fault", "client", "realm", "message", "api/perdure/v1",
 		"internal/histogram", "internal/longlock", "internal/recycle", "internal/usertext", "server/meter", "server/metrics", "internal/forgateway")},
 	{"gateway/amqp/rabbit", of("gateway/amqp", "internal/passwords", "internal/usertext", "realm", "internal/amqp/queuename", "internal/amqp/pattern")},
@@ -204,7 +204,7 @@ func partMayImport(dir, imported string) bool {
 // that no testing code is linked into the program.
 var testOnly = []string{
 	"cluster/clustertest", "gateway/openapi/openapitest", "gateway/apitest", "integration/bitrot",
-	"internal/docpage", "internal/scripttest", "internal/testnet", "internal/testrig/...", "internal/testtier", "internal/testwait", "perduretest",
+	"internal/docpage", "internal/scripttest", "internal/testnet", "server/testrig", "embedded/whole", "internal/testtier", "internal/testwait", "perduretest",
 }
 
 type layer struct {

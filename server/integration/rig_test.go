@@ -20,10 +20,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/perdure/perdure/internal/testrig"
 	"github.com/perdure/perdure/internal/testwait"
 	"github.com/perdure/perdure/server"
 	"github.com/perdure/perdure/server/internal/inside"
+	"github.com/perdure/perdure/server/testrig"
 
 	"go.uber.org/goleak"
 	"google.golang.org/grpc"
