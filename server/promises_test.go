@@ -52,7 +52,7 @@ func TestEachListenerNeedsTLSBeyondLoopback(t *testing.T) {
 // is in the error or the log.
 func TestPrivateKeysStayOutOfErrors(t *testing.T) {
 	t.Parallel()
-	authority, root, err := certs.NewAuthority("test", time.Now().Add(-time.Hour), 24*time.Hour)
+	authority, root, err := certs.NewAuthority("test", time.Now().Add(-time.Hour), 48*time.Hour)
 	if err != nil {
 		t.Fatal(err)
 	}
