@@ -22,6 +22,7 @@ func TestDevices(t *testing.T) {
 	m.startPerdure()
 	m.write("definitions.json", `{"vhosts": [{"name": "/"}], "queues": [{"vhost": "/", "name": "readings"}, {"vhost": "/", "name": "commands"}]}`)
 	m.perdure("amqp", "import", "definitions.json", "--users", "--yes")
+	m.addMover()
 	m.perdure("user", "create", "mover", "--new-password-file", "mover.password")
 	m.write("devices.json", m.block(`{"queues"`))
 	m.follow(m.block("rabbitmq-plugins enable rabbitmq_mqtt"))

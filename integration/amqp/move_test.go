@@ -61,6 +61,7 @@ func TestMove(t *testing.T) {
 	if out := m.perdure("amqp", "import", "definitions.json", "--users"); !strings.Contains(out, "nothing to change") {
 		t.Errorf("a second import has work:\n%s", out)
 	}
+	m.addMover()
 	m.follow(m.block("perdure user create mover"))
 	m.moveCapped()
 	for _, p := range tenants {
@@ -190,9 +191,17 @@ func (m *migration) startPerdure() {
 	m.write("server.yaml", string(config)+"listen_amqp: "+newHost+":5672\nplain_logins: 10.0.0.0/24\n")
 	m.server = m.network.Start(m.t, m.command("server", "--config", "server.yaml", "--data", "data"), filepath.Join(m.dir, "server.log"))
 	m.server.Await(m.t, "start the server", func() bool { return strings.Contains(m.server.Output(), "server s1 is ready") })
-	m.write("mover.password", moverPassword)
-	m.write("realm.yaml", adminOnly+strings.TrimPrefix(m.block("users:"), "users:\n"))
+	m.write("realm.yaml", adminOnly)
 	m.perdure("realm", "apply", "realm.yaml")
+}
+
+// addMover adds the user of the shovel after the import, as the page says. An earlier grant would name no virtual host yet.
+func (m *migration) addMover() {
+	var definition strings.Builder
+	m.perdureInto(&definition, "realm", "get")
+	m.write("realm.yaml", strings.Replace(definition.String(), "users:\n", m.block("users:"), 1))
+	m.perdure("realm", "apply", "realm.yaml")
+	m.write("mover.password", moverPassword)
 }
 
 // settle gives a tenant its user, its policy and its backlog at RabbitMQ.
