@@ -32,7 +32,7 @@ var timed = workload{
 			case kind == "after":
 				m.DeliverAfter, m.TTL = wait, 24*time.Hour
 			case kind == "at":
-				m.DeliverAt, m.TTL = due, 24*time.Hour
+				m.DeliverAt, m.TTL = due, 2*year // the clocks of the servers may be a year behind, and a message must outlive its delay
 			default:
 				m.TTL = shortLife
 			}
