@@ -223,10 +223,11 @@ func unseen(s *Seen) []Event {
 // found has a seed for each planted bug that finds the bug soon. If a seed no longer
 // finds its bug, the test only takes longer, because it tries others.
 var found = map[Mutant]uint64{
-	DropSessions: 3, LoseRelease: 8, KeepSuffix: 37, RejoinOld: 6, UnknownRefused: 4, DeafQuiet: 8, EchoHears: 18,
-	AdoptUnasked: 8, VoteEarly: 6, PromoteEarly: 6, ReuseReplica: 6, LeastSource: 84, HideResize: 43, OldMessages: 16,
-	OldAck: 88, ForgetHeld: 11, DropInterrupted: 10, HollowPending: 2, SkipReplayed: 8, LaxTransaction: 3, LoseExtension: 9, ShortLease: 1, HastyLapse: 77,
-	PassWithheld: 19, LowerFirst: 1, ExpireHeld: 2, NoPosition: 1, OtherLineage: 2, NoOrigin: 3, NoGate: 3, NoFork: 2, PromoteMinority: 105,
+	DropSessions: 3, KeepSuffix: 112, SecondSession: 4, LoseRelease: 2, RejoinOld: 6, UnknownRefused: 9, DeafQuiet: 8,
+	EchoHears: 6, AdoptUnasked: 8, VoteEarly: 6, ReuseReplica: 6, LeastSource: 84, HideResize: 73, OldMessages: 16,
+	OldAck: 15, HollowPending: 2, SkipReplayed: 9, LaxTransaction: 3, ForgetHeld: 4, DropInterrupted: 10, LoseExtension: 30,
+	HastyLapse: 77, PassWithheld: 19, LowerFirst: 4, ExpireHeld: 9, OtherLineage: 7, NoOrigin: 3, NoGate: 3,
+	NoFork: 2, PromoteMinority: 197,
 }
 
 // A simulation that finds nothing proves nothing: each planted bug must be
