@@ -40,4 +40,3 @@ func TestExtensionsAreSentOnce(t *testing.T) {
 		}
 	}
 }
-
