@@ -24,7 +24,7 @@ var (
 const maxSteps = 3
 
 // waysFile has an example of each way out. TestWaysOut of package server plays them on whole servers.
-const waysFile = "../../testdata/ways-out.txt"
+const waysFile = "../../integration/testdata/ways-out.txt"
 
 // searches says how many events each layout gets.
 var searches = []struct {
