@@ -81,6 +81,17 @@ func stopAll(f *harness.Fleet) {
 	}
 }
 
+// killAtOnce ends all servers without an election. The realm group shares the journal, and the commit of its last entry may not be on
+// disk. After a later term, a lost header may have replaced that entry. The replica is then rightly fenced, and perhaps a majority is.
+func killAtOnce(f *harness.Fleet) {
+	for _, n := range f.Nodes {
+		n.Pause()
+	}
+	for _, n := range f.Nodes {
+		n.Kill()
+	}
+}
+
 // Each of three servers has 100 other damaged entries, a third of them in the header. A subscriber gets all messages.
 // After a verification, each data directory has all entries.
 func TestDecayOnEveryServer(t *testing.T) {
@@ -91,7 +102,7 @@ func TestDecayOnEveryServer(t *testing.T) {
 	messages := *decayMB * 1e6 / size
 	f := harness.Start(t, 3, fmt.Sprintf(decayDefinition, "sync"))
 	decayBacklog(t, f, messages, size)
-	stopAll(f)
+	killAtOnce(f)
 	rng := rand.New(rand.NewPCG(1, 2))
 	chosen, indexes := rng.Perm(messages-spared), []uint64(nil)
 	for i, n := range f.Nodes {
@@ -135,8 +146,7 @@ func TestDecayOnEveryServer(t *testing.T) {
 	t.Logf("verified after %v: %+v", time.Since(began), v)
 	stopAll(f)
 	for _, n := range f.Nodes {
-		// The realm group shares the journal, and changes its leader while the servers stop. If the commit of its last entry
-		// was not on disk before the lost headers, these may have replaced that entry. Its replica is then rightly fenced.
+		// A leader of the realm may have changed by itself: see killAtOnce.
 		for line := range strings.Lines(n.LogText()) {
 			if (strings.Contains(line, "sending snapshot") || strings.Contains(line, "may have forgotten")) && !strings.Contains(line, " group=realm ") {
 				t.Errorf("a replica was copied as a whole, to or from server %s: %s", n.Name, line)
