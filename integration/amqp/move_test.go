@@ -55,9 +55,6 @@ func TestMove(t *testing.T) {
 	m.fillCapped()
 	m.startPerdure()
 	m.follow(m.block("rabbitmqctl export_definitions"))
-	if m.warned != 2 {
-		t.Errorf("%d commands have ended with 3, and not the plan and the import of a limit of bytes", m.warned)
-	}
 	if out := m.perdure("amqp", "import", "definitions.json", "--users"); !strings.Contains(out, "nothing to change") {
 		t.Errorf("a second import has work:\n%s", out)
 	}
@@ -98,7 +95,6 @@ type migration struct {
 	tool      func(name string, args ...string) string // of RabbitMQ
 	server    *broker.Process
 	dir, page string
-	warned    int // commands that have ended with 3 for a limit of bytes
 }
 
 func newMigration(t *testing.T) *migration {
@@ -174,9 +170,7 @@ func (m *migration) perdureInto(stdout io.Writer, args ...string) string {
 	cmd.Stdout = stdout
 	cmd.Env = append(cmd.Env, "PERDURE_CONNECT="+newHost+":7400", "PERDURE_CLIENT_TLS_DIR=tls/admin")
 	out, err := m.network.Run(cmd)
-	if cmd.ProcessState.ExitCode() == 3 && strings.Contains(out, "a new limit of bytes") {
-		m.warned++
-	} else if err != nil {
+	if err != nil {
 		m.t.Fatalf("perdure %q: %v\n%s", args, err, out)
 	}
 	return out
@@ -199,7 +193,8 @@ func (m *migration) startPerdure() {
 func (m *migration) addMover() {
 	var definition strings.Builder
 	m.perdureInto(&definition, "realm", "get")
-	m.write("realm.yaml", strings.Replace(definition.String(), "users:\n", m.block("users:"), 1))
+	mover := strings.TrimLeft(strings.TrimPrefix(m.block("users:"), "users:\n"), " ")
+	m.write("realm.yaml", regexp.MustCompile(`users:\n( *)`).ReplaceAllString(definition.String(), "${0}"+mover+"${1}"))
 	m.perdure("realm", "apply", "realm.yaml")
 	m.write("mover.password", moverPassword)
 }
