@@ -15,12 +15,12 @@ const MaxLimit = 1 << 16
 type Terms struct {
 	Prefetch int    // of the options, or else of the durable
 	Bytes    uint64 // the same in bytes
-	Paces    bool   // nobody has chosen that prefetch, so it may follow the handlers
+	Paces    bool   // the prefetch is the default, so the limit may follow the pace of the handlers
 	Idle     bool   // the stream has no credit in messages yet
 	Resumed  bool   // nor in bytes
 }
 
-// Steer is a frame that the leader answers, after all deliveries under the earlier limit. Its Token is 0 if there is none to send.
+// Steer is a frame that changes the credit. The leader answers it after all earlier deliveries. A Token of 0 means that no frame is due.
 type Steer struct {
 	Token uint64
 	Shift int  // of the credit, which may then be below 0

@@ -85,7 +85,7 @@ func (r *Return) afterRefusal(members Members) Action {
 	return Action{Kind: FormAgain}
 }
 
-// withoutLeader ends a new replica that cannot work, so that its service counts as lost. What the replica has stays in its log.
+// withoutLeader ends a new replica that cannot work, so that its service counts as lost. The server keeps its log.
 //
 // A leader replaces a replica that runs if it gets an earlier request of the same server late. Nobody tells that replica: it only hears
 // no leader. And replicas without a vote may keep a cluster from counting as dead, although it can elect nobody.
